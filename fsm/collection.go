@@ -50,10 +50,13 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	if outOfScope != nil && c.sys.level >= command.QuotaLevel {
 		return nil, outOfScope // before the claim, whose failure would reserve the collection
 	}
-	if c.repeatsEnd(in.GetModelChange()) { // it needs no claim, whose failure would hold up writes
+	// A repeated SWITCH or CANCEL changes nothing, so skip the claim. A failed claim would reserve the collection and
+	// hold up writes.
+	if c.repeatsEnd(in.GetModelChange()) {
 		return &command.Result{Outcome: command.Outcome_UPDATED, Collection: collectionResult(c.coll)}, nil
 	}
-	// A switch is checked before the claim too, because a reservation would keep the missing vectors out.
+	// Check a switch before the claim too. A failed claim reserves the collection, which would block the very vectors
+	// that the switch is still waiting for.
 	if err := c.checkSwitch(in.GetModelChange()); err != nil {
 		return nil, err
 	}
@@ -113,7 +116,8 @@ func (c *change) putCollection(in *command.PutCollection) (*command.Result, erro
 	return &command.Result{Outcome: outcome, Collection: collectionResult(c.coll)}, c.b.PutCollection(c.coll)
 }
 
-// needsCollection reports whether a PutCollection works on the contents of a collection, and so creates none.
+// needsCollection reports whether a PutCollection requires an existing collection. Commands that work on a collection's
+// contents, such as a reindex, never create the collection.
 func needsCollection(in *command.PutCollection) bool {
 	step := in.GetModelChange()
 	return in.GetReindex() || in.GetReembed() || step != nil && step.GetStep() != command.ModelChange_COPY
@@ -130,7 +134,8 @@ func (c *change) changesNothing(in *command.PutCollection) bool {
 	before := *c.coll
 	err := cmp.Or(c.configureIDs(in, false), c.configure(in))
 	if step := in.GetModelChange(); step != nil {
-		err = cmp.Or(err, c.changeModel(step)) // a COPY that begins nothing, and so writes no row
+		// The step can only be a COPY that begins no change of the model, so trying it writes no row.
+		err = cmp.Or(err, c.changeModel(step))
 	}
 	same := *c.coll == before
 	*c.coll = before
@@ -145,7 +150,8 @@ func (c *change) lacksCollection() bool { return c.sharding.participant && c.col
 // stored. A new analyzer means that all texts are indexed again, so the command must ask for
 // that.
 func (c *change) configure(op *command.PutCollection) error {
-	if op.GetReembed() && c.coll.Changing() { // the client would rather drop the old vectors after all
+	// The client now asks to drop the old vectors first. Cancel the gradual change, but keep its new embedder.
+	if op.GetReembed() && c.coll.Changing() {
 		c.coll.Embedder = c.coll.Next.Embedder
 		if err := c.cancelChange(); err != nil {
 			return err
@@ -157,7 +163,7 @@ func (c *change) configure(op *command.PutCollection) error {
 			return invalid(err)
 		}
 		switch {
-		case c.coll.Changing() && d == c.coll.Next.Dimension: // the switch sets it
+		case c.coll.Changing() && d == c.coll.Next.Dimension: // the collection gets this dimension at the switch
 		case d == c.coll.Dimension || c.coll.Embedded == 0:
 			c.coll.Dimension = d
 		case op.GetReembed(): // DropVectors sets it
@@ -384,8 +390,8 @@ func (c *change) readNamed(id string) (*snippet.Document, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The router names a document in every shard to which it may move. It can't have done so for a migration that it
-	// doesn't know yet.
+	// During a migration, the router sends a document's id to every shard to which the document may move, so a missing
+	// document can be skipped. But a router that doesn't know of the migration yet hasn't done that, and must retry.
 	routerIsStale := c.hint.GetMove() < c.sys.shard.move()
 	if d == nil && routerIsStale && !c.sharding.finishing {
 		return nil, refuse(command.Outcome_WRONG_SHARD,

@@ -24,7 +24,7 @@ func (c *change) checkCollectionScope(in *command.PutCollection) error {
 	switch {
 	case c.scope.IsZero() || c.sys.level < command.QuotaLevel: // below that level, any scope is refused
 		return c.checkScope(snippet.Owner{})
-	case c.hint != nil: // the router's own
+	case c.hint != nil: // the command comes from the router, not from a client
 		return nil
 	case in.GetQuota().GetDocuments() > 0 || in.GetQuota().GetBytes() > 0:
 		return refuse(command.Outcome_OUT_OF_SCOPE, "a token for one owner may not set a quota")

@@ -64,12 +64,12 @@
 //   - migrate_apply.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
 //     stores it, unless a recovered shard sends an older one. A new command needs a case in
 //     execution.command (execute.go), and a new mutation one in execution.mutate (mutate.go).
-//   - The scan runs once, so a row that is created behind it is lost. Every write of such a row
+//   - The scan runs once, so it misses a row that is created after it has passed. Every write of such a row
 //     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (routing.go) does.
 //     execution.mutate checks the slot only for mutations of one document.
 //   - txn.go: newPart must lock the row until Finish, and its writes must call checkUnlocked.
 //     documentsOf returns the ids that get a lock.
-//   - If the row goes with its owner's documents, delete it in deleteOwner (collection.go).
+//   - If the row must be deleted with its owner's documents, do that in deleteOwner (collection.go).
 //   - shard.go: setSlots runs when a migration begins and ends, and checkAvailable says which
 //     mutations a closed shard accepts.
 package fsm

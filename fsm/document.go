@@ -83,7 +83,8 @@ func (c *change) putDocument(in *command.PutDocument) (*command.Result, error) {
 	d.Title = in.GetTitle()
 	d.Metadata = in.GetMetadata()
 	d.ExpiresMs = in.GetExpiresMs()
-	// A large put has sent its snippets ahead, in chunks. They are read only now, so that a refused put needs none.
+	// A large put has sent its snippets ahead, in chunks. Read the chunks only after the checks, so that a put can be
+	// refused without them.
 	if in.GetStaged() != nil {
 		if in, err = c.assemble(d, in); err != nil {
 			return nil, err
@@ -153,8 +154,8 @@ func (c *change) createForPut(id string, owner snippet.Owner) (*snippet.Document
 	return c.newDocument(id, owner), nil
 }
 
-// setTimes sets a document's times after a put. An ordinary put brings no times, and only renews a document whose text
-// it has changed. A put from an export brings the times of the original document.
+// setTimes sets a document's times after a put. An ordinary put carries no times: it only updates RenewedMs, and only
+// if it has changed the text. A put from an export carries the times of the original document.
 func (c *change) setTimes(d *snippet.Document, in *command.PutDocument) {
 	if in.CreatedMs != nil {
 		d.CreatedMs = in.GetCreatedMs()
@@ -165,22 +166,23 @@ func (c *change) setTimes(d *snippet.Document, in *command.PutDocument) {
 	case c.stored == nil: // a new document replaces no text
 	case in.CreatedMs == nil && c.textChanged:
 		c.renew(d)
-	case c.textChanged || d.CreatedMs != c.stored.CreatedMs: // the client says how old the text is
+	case c.textChanged || d.CreatedMs != c.stored.CreatedMs: // the client's creation time also dates the text
 		d.RenewedMs = 0
 	}
 	if in.CreatedMs == nil || c.sys.level < command.BackdatedLevel {
 		return
 	}
-	// A copy keeps the time at which its original was last saved. But a put with a creation time may also be an edit,
-	// because clients write back the time that they have read. An edit matches neither case below.
+	// A copy from an export keeps the time at which its original was last saved. But a put with a creation time may
+	// also be an ordinary edit, because clients write back the creation time that they have read. Such an edit matches
+	// neither case of the switch below, so it counts as saved now.
 	savedMs := in.GetSavedMs()
 	if savedMs == 0 || savedMs < d.WrittenMs() { // a time before the text was written belongs to an earlier version
 		savedMs = d.WrittenMs()
 	}
 	switch old := c.stored; {
 	case old == nil, old.Backdated && savedMs > max(old.OriginalSavedMs, old.WrittenMs()):
-		// The put creates a copy, or updates a copy from a newer export. The comparison can't use old.SavedMs, which
-		// is too early if the client's clock was ahead.
+		// The put creates a copy, or updates a copy from a newer export. The comparison avoids old.SavedMs, which is
+		// capped at UpdatedMs and so is too early if the client's clock was ahead.
 		c.backdate(d, savedMs)
 	case c.repeatsStored(d):
 		c.backdate(d, old.SavedMs())
@@ -191,7 +193,7 @@ func (c *change) setTimes(d *snippet.Document, in *command.PutDocument) {
 func (c *change) backdate(d *snippet.Document, savedMs int64) {
 	c.backdates = true
 	d.OriginalSavedMs = 0
-	if savedMs != d.WrittenMs() { // most copies needn't store it
+	if savedMs != d.WrittenMs() { // 0 stands for WrittenMs, so most copies needn't store the time
 		d.OriginalSavedMs = savedMs
 	}
 }
@@ -298,8 +300,8 @@ func (c *change) replaceSnippets(d *snippet.Document, in *command.PutDocument) (
 // they are taken in order of their indexes.
 type texts struct {
 	metas []*storage.SnippetMeta // by index; nil if taken
-	// byHash has the indexes of each text. It is built when the first text has moved, which
-	// most rewritten documents don't need.
+	// byHash maps the hash of a text to the indexes of the snippets with that text. It is built only once a text is not
+	// at its old index, which doesn't happen in most rewrites.
 	byHash map[[32]byte][]int
 }
 
@@ -342,7 +344,8 @@ func (c *change) renumber(d *snippet.Document, index int, m *storage.SnippetMeta
 	c.work.visited += RenumberVisits
 	c.snippetBytes += c.editVectors(d, m, func() {
 		embedderReplacesIt := m.ByEmbedder && c.coll.Embedder != ""
-		stale := m.Number < c.coll.StaleBelow // with a new number, DropVectors would miss it
+		// A vector that is due to be dropped must go now, because DropVectors would miss it under the new number.
+		stale := m.Number < c.coll.StaleBelow
 		if m.Embedded && (embedderReplacesIt || stale) {
 			c.b.DropVector(c.coll.ID, d, m)
 		}
@@ -393,7 +396,9 @@ func (c *change) patchDocument(in *command.PatchDocument) (*command.Result, erro
 		d.ExpiresMs = in.GetExpiresMs()
 	}
 	if in.SavedMs != nil {
-		c.backdate(d, max(in.GetSavedMs(), d.WrittenMs())) // an export couldn't carry an earlier time
+		// The saved time is never before the text was written, because such a time wouldn't survive an export and
+		// import (see setTimes).
+		c.backdate(d, max(in.GetSavedMs(), d.WrittenMs()))
 	}
 	if err := mergeMetadata(d, in.GetMetadataPatch()); err != nil {
 		return nil, err

@@ -133,7 +133,8 @@ func (e *entry) replay(row []byte, c *command.Command) (*command.Result, error) 
 	if isRedirect(r) && followedRedirect(r, c) {
 		return nil, nil
 	}
-	// "Moved on" holds only for the id's slot, and only during the migration in which it was stored.
+	// A stored "moved on" refusal is replayed only while the id's slot is still leaving, in the same migration.
+	// Otherwise the refusal is outdated, and the command runs again.
 	if isMovedOn(r) {
 		stillHolds := e.idSlotIsLeaving(c) && r.GetMove() == e.sys.shard.move()
 		if !stillHolds {

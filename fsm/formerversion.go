@@ -7,8 +7,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The former version of a fact expires with its successor (httpapi/internal/facts). That expiry is meant for the text
-// that was replaced, but any write may give the document another text, and only the state machine sees them all.
+// When a fact is replaced, its former version is given the expiry of the new version (httpapi/internal/facts). That
+// inherited expiry is meant only for the replaced text, so it must be undone if the document gets another text. This is
+// done here because any write may change the text, and only the state machine sees all writes.
 
 const (
 	// ownExpiryLevel is the format level from which a former version gets its own expiry back when its text changes.
@@ -17,8 +18,8 @@ const (
 	maxExpiresMs = 253_402_300_799_999
 )
 
-// restoreOwnExpiry gives a document whose text has changed the expiry that it had before it got its successor's. An
-// expiry that a client has chosen since stays.
+// restoreOwnExpiry gives a fact's former version its original expiry back when a write changes its text. It does
+// nothing if a client has meanwhile replaced the inherited expiry with another one.
 func (c *change) restoreOwnExpiry(d *snippet.Document) {
 	keepsExpiry := c.stored != nil && d.ExpiresMs != 0 && d.ExpiresMs == c.stored.ExpiresMs
 	if !c.textChanged || !keepsExpiry || c.sys.level < ownExpiryLevel {
@@ -28,14 +29,15 @@ func (c *change) restoreOwnExpiry(d *snippet.Document) {
 	if string(mark["expires_ms"]) != strconv.FormatInt(d.ExpiresMs, 10) {
 		return
 	}
-	// Anybody can write the mark, so it may only extend a life, and only to a valid time.
+	// The mark is ordinary metadata, which any client can write. So it may only postpone the expiry to a valid time, or
+	// remove the expiry (0).
 	own, err := strconv.ParseInt(string(mark["own_expires_ms"]), 10, 64)
 	if err == nil && (own == 0 || own > d.ExpiresMs && own <= maxExpiresMs) {
 		d.ExpiresMs = own
 	}
 }
 
-// objectOf returns the fields of a canonical JSON value; none if it isn't an object.
+// objectOf returns the fields of a canonical JSON object, or nil if the value isn't an object.
 func objectOf(value []byte) (fields map[string]json.RawMessage) {
 	if json.Unmarshal(value, &fields) != nil {
 		return nil

@@ -11,8 +11,9 @@ import (
 
 // This file changes the vectors of a snippet, and keeps the counters of both generations right.
 
-// editVectors runs edit, which changes a snippet's vectors or its number, after removing its retired vector. It returns
-// by how much the snippet has grown, as a quota counts it. The caller writes m.
+// editVectors removes a snippet's retired vector, calls edit, and updates the vector counters. edit may change the
+// snippet's vectors or its number. The result is the snippet's growth in bytes, as a quota counts them. The caller must
+// store m.
 func (c *change) editVectors(d *snippet.Document, m *storage.SnippetMeta, edit func()) (grown int) {
 	before := m.ChargedVectorBytes(c.coll)
 	c.countVectors(d, m, -1)
@@ -45,7 +46,8 @@ func (c *change) countVectors(d *snippet.Document, m *storage.SnippetMeta, sign 
 	count(&next.Refused, refused)
 	count(&next.Paired, serves && tried && !refused)
 	count(&next.Lost, serves && refused)
-	// A snippet from LateFrom on was written during this change, so its serving vector is its first.
+	// A snippet numbered LateFrom or higher was written during this change. Its serving vector is therefore stored as
+	// its first vector, which is the one that m.ByEmbedder describes.
 	count(&next.Late, serves && !tried && !m.ByEmbedder && m.Number >= next.LateFrom)
 }
 
@@ -57,47 +59,52 @@ func (c *change) uncountDocument(d *snippet.Document) error {
 	}
 	unused := *d
 	for i := range d.SnippetCount {
-		// Not c.snippetMeta, because its limit could refuse a deletion that has been prepared (X3).
+		// Avoid c.snippetMeta: its work limit could refuse a deletion in a prepared transaction, which must never fail
+		// (invariant X3).
 		m, err := c.b.SnippetMeta(c.coll.ID, d, i)
 		if err != nil {
 			return err
 		}
-		if m != nil { // DeleteDocument reports a missing row
+		if m != nil { // ignore a missing row here, because DeleteDocument reports it
 			c.countVectors(&unused, m, -1)
 		}
 	}
 	return nil
 }
 
-// unidentifiedServesLevel is the format level from which a vector serves if it could belong to either generation.
+// unidentifiedServesLevel is the format level from which a vector that could belong to either generation joins the
+// serving generation.
 const unidentifiedServesLevel = 11
 
-// isWaitingVector reports whether a written vector belongs to the waiting generation. m is the snippet if it has the
-// text already, and otherwise nil.
+// isWaitingVector reports whether the vector in a write belongs to the waiting generation. m is the stored snippet if
+// its text stays the same, and otherwise nil.
 func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
 	waiting, known := c.coll.Identify(snippet.Vector(in.GetVector()).Dimension(), in.GetModel())
 	if known {
 		return waiting
 	}
 	if c.sys.level >= unidentifiedServesLevel {
-		// The embedder can make the new vector, but nobody could make the client's again after a cancellation.
+		// The vector fits both generations, and the serving one is the safer choice. The embedder can always make the
+		// waiting vector, whereas a client's vector would be lost for good if it waited and the change were cancelled.
 		return false
 	}
-	// At lower levels the vector waits, unless the client only writes back what it has read.
+	// At lower levels the vector joins the waiting generation, unless the client is only writing back a vector that it
+	// has read.
 	isServing := in.GetByEmbedder() || m != nil && xxhash.Sum64(in.GetVector()) == m.AsServed(c.coll).VectorDigest
 	return !isServing
 }
 
-// keepUnnamedVector saves a client's vector from the removal of a cancelled generation. Below unidentifiedServesLevel,
-// a vector without a model's name joined the waiting generation. If the snippet has no other vector, that vector now
-// serves, as if it had been written at the present level.
+// keepUnnamedVector rescues a client's vector that is about to be removed with a cancelled generation. Below
+// unidentifiedServesLevel, a vector that named no model joined the waiting generation. If it is the snippet's only
+// vector, it moves to the serving generation, where the current level would have put it.
 func (c *change) keepUnnamedVector(d *snippet.Document, m *storage.SnippetMeta) {
 	cancelled := c.coll.Retiring() && m.Second.Space == c.coll.Retired.Space
 	if !cancelled || m.Embedded || c.sys.level < unidentifiedServesLevel {
 		return
 	}
 	unnamed := !m.Second.ByEmbedder && m.Second.Model == ""
-	// A reembed that drops all vectors first cancels the change too, and its new model must not inherit any.
+	// A change is also cancelled by a reembed that drops all vectors (StaleBelow > 0). Rescue nothing then, because the
+	// vector would be mixed with the new model's vectors.
 	fits := c.coll.Retired.Dimension == c.coll.Dimension && c.coll.StaleBelow == 0
 	if !unnamed || !fits {
 		return
@@ -107,7 +114,7 @@ func (c *change) keepUnnamedVector(d *snippet.Document, m *storage.SnippetMeta) 
 	}
 }
 
-// secondOf describes a written vector of the waiting generation.
+// secondOf returns the model and origin to store with an input's vector if it joins the waiting generation.
 func secondOf(in *command.SnippetInput) storage.SecondVector {
 	return storage.SecondVector{Model: in.GetModel(), ByEmbedder: in.GetByEmbedder()}
 }
@@ -166,13 +173,15 @@ func (c *change) setWaitingVectors(in *command.SetVectors) (*command.Result, err
 	return r, c.storeEmbedded(docs)
 }
 
-// checkWaitingVector is checkVector for an embedder's vector of the waiting generation. The first one decides the model
-// and the dimension, because the node that began the change may have had another configuration than the leader.
+// checkWaitingVector is checkVector for a vector that the embedder has made for the waiting generation. The
+// generation's first vector overrides the model and dimension with which the change began, because the node that began
+// the change may be configured differently from the leader, which makes the vectors.
 func (c *change) checkWaitingVector(vector []byte, in *command.SetVectors) error {
 	next := &c.coll.Next
 	dimension := snippet.Vector(vector).Dimension()
 	if next.Embedded == 0 && dimension != next.Dimension {
-		// A prepared write may have vectors of the present dimension (X3).
+		// Don't change the dimension while a transaction is prepared. It may have vectors of the current dimension, and
+		// its Finish must not fail (invariant X3).
 		if err := c.checkUnlocked(target{collection: c.name, all: true}); err != nil {
 			return err
 		}
@@ -191,7 +200,8 @@ func (c *change) checkWaitingVector(vector []byte, in *command.SetVectors) error
 	return c.checkVector(vector, in.GetMetric())
 }
 
-// rewriteVectors is editVectors for the commands of embedders. It also meters and writes the snippet.
+// rewriteVectors is editVectors for the commands of embedders. If the snippet has changed, it also updates the usage
+// for quotas and stores the snippet.
 func (c *change) rewriteVectors(d *embeddedDocument, index int, m *storage.SnippetMeta, edit func()) error {
 	before := *m
 	grown := c.editVectors(&d.Document, m, edit)
@@ -204,8 +214,8 @@ func (c *change) rewriteVectors(d *embeddedDocument, index int, m *storage.Snipp
 	return c.b.PutSnippetMeta(c.coll.ID, &d.Document, index, m, false)
 }
 
-// dropRetired removes vectors of the retired generation, from the newest text down. Unlike dropVectors it changes no
-// setting, so it waits only for the locks of its own documents.
+// dropRetired removes the next batch of retired vectors, from the highest snippet number down. Unlike dropVectors it
+// changes no setting of the collection, so only locks on the documents that it visits can block it.
 func (c *change) dropRetired() (*command.Result, error) {
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	if !c.coll.Retiring() {

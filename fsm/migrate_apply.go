@@ -87,7 +87,8 @@ func (c *change) isStillMovable(d *snippet.Document, m *command.MovedID) bool {
 	if d == nil || d.Revision != m.GetRevision() {
 		return false
 	}
-	// An embedder's vectors change the snippets without changing the revision, and a switch changes neither (G5).
+	// The revision doesn't show every change. An embedder's vectors change only the snippets' checksum, and a switch of
+	// models changes only the collection's generation (invariant G5).
 	if string(d.SnippetsSum.Append(nil)) != string(m.GetSnippets()) || m.GetGeneration() != c.coll.Generation {
 		return false
 	}
@@ -240,7 +241,8 @@ func (c *change) moveDocument(m *command.MovedDocument) (isNew bool, err error) 
 
 // moveSnippets adds snippets that come from another shard to the end of a new document.
 func (c *change) moveSnippets(d *snippet.Document, from *command.MovedDocument, list []*command.MovedSnippet) error {
-	// The generations differ only if one of the shards was recovered. The embedder then makes the vectors again (G5).
+	// The two shards have different generations only if one of them was recovered. The vectors that don't match are
+	// then discarded, and the embedder makes them again (invariant G5).
 	sameServing := from.GetServingGeneration() == c.coll.Generation
 	sameWaiting := c.coll.Changing() && from.GetWaitingGeneration() == c.coll.Next.Generation
 	for _, m := range list {
@@ -294,7 +296,8 @@ func (x *execution) stageSnippets(in *command.StageSnippets) (*command.Result, e
 	if err := cmp.Or(x.requireShard(), invalid(x.validateKey(in.GetId()))); err != nil {
 		return nil, err
 	}
-	if empty(x.sys.shard.row.GetArriving()) { // only the end of a migration removes staged chunks
+	// Leftover chunks are removed only when a migration ends, so accept none outside a migration.
+	if empty(x.sys.shard.row.GetArriving()) {
 		return nil, refuse(command.Outcome_WRONG_SHARD, "no slots are moving to shard %q", x.sys.shard.row.GetShard())
 	}
 	key := stagedKey(in.GetCollection(), in.GetId())

@@ -9,8 +9,9 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// A refusal with a migration number lets the new shard create the documents that it names. So it must name none that
-// the old shard has after the refusal, or may get from a prepared part.
+// When the old shard refuses a write with a migration number, the new shard may create the documents that the refusal
+// names. So the refusal must not name a document that the old shard still has, or that a prepared transaction may yet
+// create there.
 func TestARefusalNamesOnlyDocumentsThatAreNotHere(t *testing.T) {
 	s, old, _ := twoShards(t)
 	old.must(putDoc("deleted"), ownedDoc("owned", "o"))
@@ -142,9 +143,9 @@ func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
 	}
 }
 
-// Another shard may learn of a migration first, and ask for an id index entry with a version of that migration. If the
-// id then goes to a document in the id's own shard, that version must not pass for a sign that the new shard has an
-// entry.
+// Another shard may learn of a migration first, and request an id index entry whose version belongs to that migration.
+// A document with that id may then be created in the id's own shard. That shard must not conclude from the high version
+// that the entry has already moved to the slot's new shard.
 func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 	for _, prepared := range []bool{false, true} {
 		s, old, _ := twoShards(t)

@@ -335,8 +335,8 @@ func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 				step.Stage = p.stage(c, d, moved)
 			}
 		}
-		// A document needs no id index entry while it is in the same shard as its id's slot. If the migration separates
-		// them, the slot's new shard must get one.
+		// A document needs no id index entry while it is in the same shard as its id's slot. If the id's slot moves
+		// away from the document, the slot's new shard must get an entry.
 		leavesWithIDSlot := documentLeaves && p.to(docSlot) == p.to(idSlot)
 		if p.shard.leaving(idSlot) && !leavesWithIDSlot {
 			step := stepTo(&p.entrySteps, c, p.to(idSlot))

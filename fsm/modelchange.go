@@ -11,10 +11,11 @@ import (
 // This file applies the steps by which a collection changes its model. cluster/embedder/DESIGN.md has the states and
 // invariants. generations.go has what writes to snippets do meanwhile.
 
-// resumeLevel is the format level from which a COPY updates OldModelGone in a shard that has the change.
+// resumeLevel is the format level from which a COPY step updates OldModelGone in a shard that has already begun the
+// same change of the model.
 const resumeLevel = 11
 
-// changeModel applies a step.
+// changeModel applies one step of a change of the collection's model.
 func (c *change) changeModel(in *command.ModelChange) error {
 	isPresent := c.coll.Changing() && c.coll.Next.Generation == in.GetGeneration()
 	switch in.GetStep() {
@@ -27,7 +28,8 @@ func (c *change) changeModel(in *command.ModelChange) error {
 		if c.lacksChange(in) {
 			return c.beginChange(in)
 		}
-		if isPresent && c.sys.level >= resumeLevel { // a repeated reembed has compared the old model again
+		// The client has repeated its reembed, which has checked again whether the old model is available.
+		if isPresent && c.sys.level >= resumeLevel {
 			c.coll.Next.OldModelGone = in.GetOldModelGone()
 		}
 	case command.ModelChange_CLOSE:
@@ -41,7 +43,9 @@ func (c *change) changeModel(in *command.ModelChange) error {
 		c.coll.Next.Confirmed = c.coll.Changing()
 	case command.ModelChange_CANCEL:
 		isClients := in.GetGeneration() == 0
-		if isClients && !c.coll.Changing() && !c.sharding.participant { // it must not believe that the old model serves
+		// Refuse if there is nothing to cancel. The switch may have happened already, and a success would make the
+		// client believe that the old model still serves.
+		if isClients && !c.coll.Changing() && !c.sharding.participant {
 			return c.refuseWithoutChange("cancelled")
 		}
 		if isPresent || isClients {
@@ -57,8 +61,9 @@ func (c *change) changeModel(in *command.ModelChange) error {
 	return nil
 }
 
-// refuseWithoutChange refuses a client's step for a collection that isn't changing. A participant doesn't, because it
-// may have joined since the change began.
+// refuseWithoutChange refuses a client's CONFIRM or CANCEL because the collection's model isn't changing. It isn't
+// called in a participant of a cross-shard transaction, because that shard may have joined the cluster after the change
+// began.
 func (c *change) refuseWithoutChange(action string) error {
 	return refuse(command.Outcome_COLLECTION_CONFLICT,
 		"collection %q has no change of its model that could be %s; its embedder is %q",
@@ -71,7 +76,8 @@ func (c *change) lacksChange(in *command.ModelChange) bool {
 	return generation != 0 && generation != c.coll.Next.Generation && generation != c.coll.Generation
 }
 
-// repeatsEnd reports whether a step is a leader's SWITCH or CANCEL for its own shard, whose change has ended.
+// repeatsEnd reports whether a step is a redundant SWITCH or CANCEL: a leader has proposed it to its own shard, where
+// that change of the model has already ended.
 func (c *change) repeatsEnd(in *command.ModelChange) bool {
 	generation := in.GetGeneration()
 	if generation == 0 || c.coll == nil || c.sharding.participant || generation == c.coll.Next.Generation {
@@ -123,7 +129,8 @@ func (c *change) beginChange(in *command.ModelChange) error {
 func (c *change) cancelChange() error {
 	next := &c.coll.Next
 	if next.Embedded+next.Refused > 0 {
-		// Only clients store waiting vectors while another generation is being removed (G2).
+		// Only one generation can be retired at a time. This conflict arises only if clients have stored waiting
+		// vectors, because the embedder stores none until the retired generation is gone (invariant G2).
 		if c.coll.Retiring() {
 			return refuse(command.Outcome_COLLECTION_CONFLICT,
 				"the vectors of an earlier model are still being removed from collection %q: try again shortly", c.name)
@@ -134,7 +141,7 @@ func (c *change) cancelChange() error {
 	return nil
 }
 
-// retireLater leaves a generation to DropVectors.
+// retireLater marks a generation as retired. Later DropVectors commands remove its vectors.
 func (c *change) retireLater(space uint32, dimension int) {
 	if c.coll.Snippets > 0 {
 		c.coll.Retired = snippet.RetiredGeneration{Space: space, Dimension: dimension, Below: c.coll.NextSnippet}
@@ -150,16 +157,18 @@ func (c *change) checkSwitch(in *command.ModelChange) error {
 	switch {
 	case c.lacksChange(in):
 		return refuse(command.Outcome_COLLECTION_CONFLICT, "collection %q isn't changing to that model", c.name)
-	case c.coll.Missing() > 0 || c.coll.Retiring(): // G1 and G2
+	// Snippets still lack their new vectors (invariant G1), or an earlier generation is still being removed (G2).
+	case c.coll.Missing() > 0 || c.coll.Retiring():
 		return refuse(command.Outcome_COLLECTION_CONFLICT, "the new vectors of collection %q aren't complete", c.name)
-	case next.Embedded > 0 && next.Dimension != int(in.GetDimension()): // G6
+	// All shards must switch to the same model (invariant G6).
+	case next.Embedded > 0 && next.Dimension != int(in.GetDimension()):
 		return refuse(command.Outcome_COLLECTION_CONFLICT, "the new vectors of collection %q have %d values, not %d",
 			c.name, next.Dimension, in.GetDimension())
 	}
 	return nil
 }
 
-// switchGenerations makes the waiting generation serve, and retires the other. checkSwitch has allowed that.
+// switchGenerations makes the waiting generation serve, and retires the old one. checkSwitch must have passed.
 func (c *change) switchGenerations(in *command.ModelChange) {
 	next := c.coll.Next
 	c.retireLater(c.coll.VectorSpace(), c.coll.Dimension)
@@ -173,8 +182,9 @@ func (c *change) switchGenerations(in *command.ModelChange) {
 	failpoint.Hit(failpoint.ModelSwitch)
 }
 
-// setEmbedder sets a collection's embedder. During a change, naming either generation's is no change, because programs
-// repeat their settings whenever they start. Any other embedder, or none, cancels it.
+// setEmbedder sets a collection's embedder. While the model is changing, setting the old or the new embedder does
+// nothing, because applications repeat their settings whenever they start. Setting any other embedder, or removing the
+// embedder, cancels the change.
 func (c *change) setEmbedder(name string) error {
 	if c.coll.Changing() {
 		fromRouter := c.hint != nil

@@ -19,7 +19,8 @@ func modelStep(step command.ModelChange_Step, generation int64, dimension uint32
 	}})
 }
 
-// setIn is setVectors for a space. Without a dimension, it says that the model refuses the texts.
+// setIn is setVectors for the generation in the given space. With dimension 0, the command records that the model
+// refuses the texts.
 func setIn(space uint32, dimension int, numbers ...uint64) *command.Mutation {
 	m := setVectors(1, dimension, numbers...)
 	m.GetSetVectors().Space = space
@@ -31,7 +32,8 @@ func dropRetired() *command.Mutation {
 	return &command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}}
 }
 
-// newChangingMachine has three texts with vectors of 2 values, and has begun a change to 3 values, in the space 2.
+// newChangingMachine returns a machine with three texts whose vectors have dimension 2. It has begun a change to a
+// model of dimension 3, whose vectors go into space 2.
 func newChangingMachine(t *testing.T) *machine {
 	m := newMachine(t)
 	m.one(setLevel(command.GenerationsLevel))
@@ -41,7 +43,7 @@ func newChangingMachine(t *testing.T) *machine {
 	return m
 }
 
-// dimensions returns those of the vectors that a reader of the document "d" gets.
+// dimensions returns the dimension of each vector that a reader of the document "d" gets.
 func (m *machine) dimensions() (all []int) {
 	_, snippets := m.document("c", "d")
 	for _, s := range snippets {
@@ -198,7 +200,8 @@ func TestAClientsOldModelIsKnownWithoutARecord(t *testing.T) {
 	if _, got := m.document("c", "d"); got[0].Waiting || !got[0].Embedded {
 		t.Errorf("a vector of the client's old model is stored as %+v", got[0])
 	}
-	// The switch doesn't wait for it, and nobody may take it for one of the new model afterwards.
+	// The switch doesn't wait for that snippet to get a new vector. Afterwards, its old vector must not be served as if
+	// the new model had made it.
 	m.must(modelStep(command.ModelChange_SWITCH, 7, 2))
 	if got := m.dimensions(); got[0] != 0 {
 		t.Error("a retired vector is served")
@@ -220,8 +223,8 @@ func TestRepeatingEitherEmbedderDoesNotEndAChange(t *testing.T) {
 	}
 }
 
-// Random writes meet all steps of several changes. The counters must always be those of the snippets, and a switch must
-// lose no vector that it has promised to keep.
+// Random writes are interleaved with the steps of several model changes. The collection's counters must always match
+// its snippets, and a switch must lose no vector that it has promised to keep.
 func TestGenerationsSurviveRandomWrites(t *testing.T) {
 	shared := sharedFor(t)
 	rapid.Check(t, func(r *rapid.T) {
@@ -253,7 +256,8 @@ func TestGenerationsSurviveRandomWrites(t *testing.T) {
 	})
 }
 
-// drawModelWrites returns a client's write, or what a leader may propose for a collection.
+// drawModelWrites returns random mutations: a client's write, or commands that a leader might propose for the
+// collection.
 func drawModelWrites(r *rapid.T, c *snippet.Collection, generation int64) []*command.Mutation {
 	id := rapid.SampledFrom([]string{"a", "b", "c"}).Draw(r, "id")
 	index := rapid.Uint32Range(0, 2).Draw(r, "index")

@@ -21,7 +21,7 @@ type change struct {
 	snippetBytes int
 	// textChanged is set once a text of the document was added, removed or moved.
 	textChanged bool
-	// backdates is set by a write that keeps an earlier time: see snippet.Document.Backdated.
+	// backdates is set if the write gives the document an earlier saved time than now: see snippet.Document.Backdated.
 	backdates bool
 }
 

@@ -56,8 +56,9 @@ func (x *execution) purge(in *command.Purge) (*command.Result, error) {
 	return r, err
 }
 
-// purgeIDEntries deletes id index entries and fences. X1 holds without them: the migration number fences their versions
-// in every shard, and the id's next entry gets a version above that fence.
+// purgeIDEntries deletes id index entries and fences from before the latest migration. An id still can't get two
+// documents (invariant X1): every shard refuses versions from before that migration (see moveFence), and the id's next
+// entry gets a higher version.
 func (x *execution) purgeIDEntries(in *command.Purge) (deleted uint32, err error) {
 	if len(in.GetIdEntries()) == 0 {
 		return 0, nil

@@ -211,10 +211,12 @@ func (v *View) collectionOfRedirect(r *command.Result) (name string, err error) 
 	return name, nil
 }
 
-// IDEntriesToPurge continues a scan of a collection's id index. It returns the fences, and the entries without a
-// document, whose versions are below the given migration. The caller must know that all shards have applied that
-// migration number, and have finished the transactions from before it: only then can no such entry create a document
-// any more. after is the cursor: nil to begin, then the value of next, which is nil at the end.
+// IDEntriesToPurge scans the next part of a collection's id index. It returns the fences, and the entries that have no
+// document, if their versions are from before the migration numbered move. Pass nil for after at first, and then the
+// returned next, which is nil at the end.
+//
+// The caller must know that all shards have applied that migration number and finished all earlier transactions. Until
+// then, a write in flight could still use such an entry to create a document.
 func (v *View) IDEntriesToPurge(
 	ctx context.Context, collection string, after []byte, move uint64, f Finder,
 ) (_ *command.Purge, next []byte, err error) {

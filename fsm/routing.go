@@ -60,8 +60,9 @@ func (c *change) checkOwnerIsHere(owner snippet.Owner) error {
 	return c.checkUnlocked(target{collection: c.name, id: command.OwnerKey(owner)})
 }
 
-// checkOwnerSlot refuses one owner's deletion or patch of listed documents outside the owner's slot. This way the
-// result is stored, under its idempotency key, in the shard where a retry will look for it.
+// checkOwnerSlot applies to a deletion or patch of listed documents that is scoped to one owner. It refuses the command
+// unless this shard has the owner's slot. That way the result is stored under its idempotency key in the shard where a
+// retry will look for it.
 func (c *change) checkOwnerSlot(m *command.Mutation) error {
 	listsDocuments := m.GetDeleteDocuments() != nil || m.GetPatchDocuments() != nil
 	if !listsDocuments || c.scope.IsZero() {
@@ -71,8 +72,9 @@ func (c *change) checkOwnerSlot(m *command.Mutation) error {
 	if c.hint.GetInOwnerSlot() {
 		return c.wrongShard(ownerSlot, c.hint.GetMove())
 	}
-	// A router with a stale catalog still commits such a write in the default shard, which alone has the catalog. It
-	// hasn't tried the old shard of an arriving slot, so its migration number proves nothing.
+	// A router with a stale catalog doesn't set InOwnerSlot, and still commits such a write in the default shard. Only
+	// that shard stores the catalog, so only it makes this check. The router's migration number is ignored, because the
+	// router hasn't first tried the old shard of an arriving slot.
 	storesResult := c.operation == 0 && !c.sharding.participant
 	if storesResult && c.sys.catalog.GetLevel() >= command.CatalogLevel {
 		return c.wrongShard(ownerSlot, 0)
@@ -80,10 +82,12 @@ func (c *change) checkOwnerSlot(m *command.Mutation) error {
 	return nil
 }
 
-// dependOnOldShard is called for a new document. If its slot is arriving, the old shard may just have deleted one with
-// the same id. The dependency keeps readers from seeing both.
+// dependOnOldShard makes the creation of a document in an arriving slot depend on a log position of the slot's old
+// shard. That shard may just have deleted a document with the same id, and the dependency keeps readers from seeing
+// both documents.
 func (c *change) dependOnOldShard() error {
-	preparing := c.sharding.participant && !c.sharding.finishing // Prepare rolls its writes back
+	// Prepare rolls its writes back, so only Finish records the dependency.
+	preparing := c.sharding.participant && !c.sharding.finishing
 	if c.sys.shard == nil || c.hint.GetAfter() == nil || preparing {
 		return nil
 	}
@@ -183,9 +187,9 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 // That operation's refusal may be stored under the idempotency key, so lower levels must keep it as it was.
 const rollbackCheckLevel = 7
 
-// withoutMoveIfRemoved takes the migration number out of a refusal if the running command has deleted the document, or
-// has removed it as expired. The number would tell the slot's new shard that the document isn't here, but the rollback
-// brings it back.
+// withoutMoveIfRemoved removes the migration number from a refusal if the running command has deleted the document, or
+// has removed it as expired. The number would tell the slot's new shard that the document isn't here. That would be
+// wrong, because a refused command is rolled back, which restores the document.
 func (c *change) withoutMoveIfRemoved(id string, err error) error {
 	if c.operation == 0 && c.sys.level < rollbackCheckLevel {
 		return err
@@ -392,8 +396,9 @@ func (c *change) checkIDIsFree(id string, owner snippet.Owner, current *storage.
 		return nil
 	}
 
-	// Another shard has the id's slot. The command must carry the version of an entry that points at this owner, as a
-	// fencing token. The latest migration has fenced all older versions, and the id may have a fence of its own.
+	// Another shard has the id's slot. So the command must carry a fencing token: the version of the id index entry
+	// that assigns the id to this owner. The token is invalid if it is from before the latest migration, or if this
+	// shard has a fence for the id that covers it.
 	version := c.hint.GetIdEntryVersion()
 	aboveMoveFence := version > s.moveFence()
 	aboveIDFence := version > current.Version

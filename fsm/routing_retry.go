@@ -6,20 +6,21 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// An id's slot may leave a shard while the document stays there, in its owner's slot. A request that names only the id
-// reaches this shard first during the migration, and the slot's new shard afterwards. If this shard served it directly
-// after copying its idempotency keys, the new shard would have nothing under the key, and a retry could be applied
-// again.
+// This file keeps a retry from being applied twice when an id's slot leaves a shard while the document stays there, in
+// its owner's slot. During the migration, a request that names only the id goes to this shard first. After the
+// migration, its retry goes to the slot's new shard. Suppose that this shard served the request after the idempotency
+// keys had been copied. The new shard would then not know the request's key, and the retry could be applied again.
 //
-// So once the new shard has the id index entry, such a request is sent on to it. That shard stores its redirect under
-// the key. A fence from the current move records that the entry is there.
+// So once the new shard has the id index entry, this shard sends such a request there. The new shard redirects the
+// request to the owner's slot, and stores that redirect under the idempotency key. To remember that the entry has
+// moved, this shard keeps a fence (an entry without an owner) with a version of the current migration.
 
 // entryMovedLevel is the format level from which a shard does what this file describes.
 const entryMovedLevel = 7
 
-// staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. That includes a
-// document in an arriving slot: a migration ends separately for each old shard, so this one may own that slot at any
-// time.
+// staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. A document in an
+// arriving slot counts as staying: a migration ends separately for each old shard, so the arriving slot may become this
+// shard's own at any moment.
 func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
 	s := c.sys.shard
 	if c.sys.level < entryMovedLevel || !s.leaving(command.Slot(c.name, id)) {
@@ -29,8 +30,9 @@ func (c *change) staysWithoutIDSlot(id string, owner snippet.Owner) bool {
 	return s.owns(docSlot) || contains(s.row.GetArriving(), docSlot)
 }
 
-// noteEntryMoved records that the new shard of an id's slot has the id index entry of a document that stays here. An
-// entry that is still here is left alone: the migrator's scan comes to the document after it has moved the entry.
+// noteEntryMoved is for a document that stays here while its id's slot leaves. It writes a fence, which records that
+// the slot's new shard now has the id index entry. If the entry is still here, it does nothing: the migrator moves the
+// entry first, and this function runs again when the scan reaches the document.
 func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	if c.coll == nil || !c.staysWithoutIDSlot(id, owner) {
 		return nil
@@ -45,9 +47,10 @@ func (c *change) noteEntryMoved(id string, owner snippet.Owner) error {
 	return nil
 }
 
-// keepEarlyEntry is called for a creation that needs no id index entry. Another shard may have learned of a migration
-// first, and asked for an entry with a version of that migration. Without an owner, that entry would look like the
-// fence of noteEntryMoved. So it gets the new document's owner, and moves like any other entry.
+// keepEarlyEntry is called when a document is created that needs no id index entry. Usually it does nothing. But
+// another shard may have learned of a migration first, and requested an entry whose version belongs to that migration.
+// If that entry were left without an owner, it would be mistaken for the fence that noteEntryMoved writes. So the entry
+// gets the new document's owner, and later moves like any other entry.
 func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage.IDEntry) {
 	s := c.sys.shard
 	idSlot := command.Slot(c.name, id)
@@ -55,9 +58,9 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 	if c.sys.level < entryMovedLevel || c.documentSlot(owner, id) == idSlot {
 		return
 	}
-	// The version is of a migration that this shard doesn't know yet.
+	// The entry's version belongs to a migration that this shard doesn't know of yet.
 	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMigration
-	// The same was true at Prepare, and the shard has learned of the migration before Finish.
+	// Or the shard didn't know of that migration at Prepare, but has learned of it before this Finish.
 	ofRunningMove := s.leaving(idSlot) && current.Version > s.moveFence()
 	if ofNextMove || ofRunningMove {
 		c.putIDEntry(id, owner, current, 0)

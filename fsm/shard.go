@@ -237,8 +237,8 @@ func (x *execution) close(minVersion uint64) error {
 	return x.put(slotsKey, row)
 }
 
-// keepLostSlots adds to row, as leaving, the slots that the recovered state still has and that the catalog has given to
-// another shard. The migrator then removes their documents.
+// keepLostSlots finds the slots that this recovered shard still has although the catalog assigns them to another shard.
+// It adds them to row as leaving slots, so that the migrator removes their documents.
 func (s *shard) keepLostSlots(row *command.SetSlots) {
 	if len(row.GetLeaving()) == 0 {
 		row.Leaving = make([]byte, slotsBytes)
@@ -261,8 +261,8 @@ func (s *shard) move() uint64 {
 	return s.row.GetMove()
 }
 
-// moveFence returns the version up to which all id index entries are fenced in this shard. Fences don't move with their
-// slots, so each migration fences all entries from before it.
+// moveFence returns the highest id index version that is too old to create a document in this shard. The fences of
+// individual ids don't move with their slots, so each migration invalidates all earlier versions instead.
 func (s *shard) moveFence() uint64 { return s.move() * versionsPerMigration }
 
 // raiseRevisionAbove makes the running command's revision higher than a revision from another shard, by raising this
@@ -279,10 +279,10 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 	return x.put(slotsKey, row)
 }
 
-// wrongShard returns WRONG_SHARD unless this shard is authoritative for missing data in a slot. It is if it owns the
-// slot. For an arriving slot, it is only after the old shard has confirmed that it doesn't have the data: move is the
-// migration number from that shard's refusal. For a leaving slot, the refusal carries the migration number and this
-// shard's current revision.
+// wrongShard returns nil if this shard can be sure that data which it lacks in a slot doesn't exist, and otherwise
+// WRONG_SHARD. The shard can be sure if it owns the slot. For an arriving slot, the old shard must first have refused
+// the command, which confirms that it lacks the data too: move is the migration number from that refusal. For a leaving
+// slot, the returned refusal carries the migration number and this shard's current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
 	if s == nil || x.sharding.finishing || s.owns(slot) {

@@ -48,8 +48,8 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 	return f.checkpoint()
 }
 
-// SnapshotApplied is Snapshot for a caller other than Raft, who stores the snapshot under the returned position. It
-// may be called at any time.
+// SnapshotApplied is like Snapshot, but for callers other than Raft, and may be called at any time. The caller must
+// store the snapshot under the returned index and term.
 func (f *FSM) SnapshotApplied() (_ raft.FSMSnapshot, index, term uint64, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

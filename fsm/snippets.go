@@ -121,7 +121,9 @@ func (c *change) addSnippet(d *snippet.Document, index int, in *command.SnippetI
 		s.Model = in.GetModel()
 		s.Vector = in.GetVector()
 		s.ByEmbedder = in.GetByEmbedder()
-		if s.ByEmbedder { // it is free, and the proposer has checked that its model fits
+		// An embedder's vector doesn't count toward quotas. The proposer has checked that its model fits the
+		// collection.
+		if s.ByEmbedder {
 			c.recordFirstModel(s.Model)
 		} else {
 			c.snippetBytes += len(s.Vector)
@@ -160,7 +162,8 @@ func (c *change) putEmbedding(d *snippet.Document, index int, in *command.Snippe
 	waiting := c.isWaitingVector(in, m)
 	if in.GetByEmbedder() && !waiting {
 		c.recordFirstModel(in.GetModel())
-		// It may be an earlier release's, so the next leader must check it.
+		// An earlier release may have made this vector from a text that wasn't in NFC, so the next leader must check
+		// whether the vector is outdated.
 		c.coll.CheckedBelow = min(c.coll.CheckedBelow, m.Number)
 	}
 	c.snippetBytes += c.editVectors(d, m, func() {
@@ -174,8 +177,9 @@ func (c *change) putEmbedding(d *snippet.Document, index int, in *command.Snippe
 	return c.putMeta(d, index, m)
 }
 
-// recordFirstModel records the model of an embedder's vector as SetVectors does, so that a change of the model is
-// noticed later. It keeps a model that is recorded for the stored vectors. Call it before the vector is counted.
+// recordFirstModel records the model of an embedder's vector as the collection's model, as SetVectors does, so that a
+// later change of the model is noticed. It does nothing during a reembed, or if the collection already has vectors and
+// a recorded model. Call it before the vector is counted.
 func (c *change) recordFirstModel(model string) {
 	reembedding := c.coll.StaleBelow != 0
 	recorded := c.coll.Model != "" && c.coll.Embedded != 0
@@ -299,7 +303,8 @@ func (c *change) patchSnippet(in *command.PatchSnippet) (*command.Result, error)
 	if err := c.checkVector(in.GetVector(), in.GetMetric()); err != nil {
 		return nil, err
 	}
-	if c.coll.Retiring() { // the patch is of the vector that the client sees
+	// Remove the retired vector first, so that the patch applies to the vector that the client sees.
+	if c.coll.Retiring() {
 		c.snippetBytes += c.editVectors(d, old, func() {})
 		if err := c.b.PutSnippetMeta(c.coll.ID, d, index, old, false); err != nil {
 			return nil, err
@@ -308,7 +313,7 @@ func (c *change) patchSnippet(in *command.PatchSnippet) (*command.Result, error)
 	model := old.Model
 	mayBeWaiting, _ := c.coll.Identify(snippet.Vector(in.GetVector()).Dimension(), "")
 	if mayBeWaiting && len(in.GetVector()) > 0 {
-		model = "" // the old name says nothing about the generation of the new vector
+		model = "" // the old vector's model must not decide which generation the new vector joins
 	}
 	if in.Model != nil {
 		model = in.GetModel()

@@ -78,7 +78,8 @@ func stagingEntries() [][]*command.Command {
 	}
 }
 
-// However a put is staged, and whatever happens to the node meanwhile, it does what the same put does in one command.
+// A put that is staged in chunks has the same effect as that put in a single command, however it is split and whatever
+// happens to the node meanwhile.
 //
 //test:long
 func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {

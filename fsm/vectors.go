@@ -26,7 +26,7 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 	case c.coll.Next.Space:
 		return c.setWaitingVectors(in)
 	default:
-		return r, nil // their generation was retired meanwhile (G3)
+		return r, nil // the vectors are for a generation that has been retired meanwhile (invariant G3)
 	}
 	docs := embeddedDocuments{}
 	for _, v := range in.GetVectors() {
@@ -50,7 +50,8 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 		if err := c.checkVector(v.GetVector(), in.GetMetric()); err != nil {
 			return nil, err
 		}
-		if snippet.Vector(v.GetVector()).Dimension() != c.coll.Dimension { // checkVector allows both generations'
+		// checkVector accepts the dimension of either generation, but only the serving one is valid here.
+		if snippet.Vector(v.GetVector()).Dimension() != c.coll.Dimension {
 			return nil, refuse(command.Outcome_DIMENSION_MISMATCH,
 				"the vector for number %d has the dimension of the waiting generation", v.GetNumber())
 		}
@@ -123,8 +124,8 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 	return r, c.storeEmbedded(docs)
 }
 
-// walkDown visits the snippets whose numbers are just below a cursor, and lowers that. One command looks at
-// MaxDropVectors numbers, and at fewer if their snippets are hard to find.
+// walkDown visits snippets in descending order of their numbers, starting just under the cursor *below, which it lowers
+// as it goes. It stops after MaxDropVectors numbers, or earlier if finding the snippets takes too many reads.
 func (c *change) walkDown(
 	docs embeddedDocuments, below *uint64, visit func(d *embeddedDocument, index int, m *storage.SnippetMeta) error,
 ) error {
@@ -191,7 +192,8 @@ func (c *change) storeEmbedded(docs embeddedDocuments) error {
 type embeddedDocument struct {
 	snippet.Document
 	stored snippet.Document
-	// byNumber has the indexes of all its snippets. It is built when one of them has moved.
+	// byNumber maps the number of each of the document's snippets to its index. It is built only once a snippet isn't
+	// at the expected index.
 	byNumber map[uint64]int
 }
 

@@ -217,7 +217,7 @@ func (b azureBucket) open(ctx context.Context, key string, offset int64) (io.Rea
 	if err != nil {
 		return nil, err
 	}
-	if got.ContentRange == nil { // the whole object
+	if got.ContentRange == nil { // the response has the whole object, not just the requested range
 		return skip(got.Body, offset)
 	}
 	return got.Body, nil

@@ -38,7 +38,7 @@ type bucket interface {
 	abort(ctx context.Context, u upload) error
 }
 
-// source returns the content of an object from its beginning, for each attempt to upload it.
+// source returns a new reader of an object's whole content. Each attempt to upload the object calls it again.
 type source func() io.Reader
 
 func sourceOf(content []byte) source {

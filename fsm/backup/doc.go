@@ -1,9 +1,9 @@
 // Package backup keeps backups of the state, and an archive of the Raft log, in a bucket or folder
 // outside of the data directory. Times in names are Unix seconds of the node's clock:
 //
-//	data/<SHA-256>-<time>               the files of all backups, with the start of the one that wrote it
+//	data/<SHA-256>-<time>               the files of all backups, with the start time of the backup that wrote each
 //	backups/<cluster>/<id>              a Manifest for each backup
-//	backups/<cluster>/<id>.pruned-<time> says that the backup is no longer one
+//	backups/<cluster>/<id>.pruned-<time> marks the backup as pruned
 //	log/<cluster>/<first>-<last>-<ms>   a Segment of the log, with the replicated clock at its end
 //	thinned/<cluster>/<index>           says that Prune has left gaps in the log up to this entry
 //
@@ -16,9 +16,9 @@
 //
 // # Bad connections
 //
-// All providers send their requests through a watchdog, which ends those that make no progress. Above them, retrying
-// repeats failed operations and continues downloads at their offset. A folder has neither, because a system call can't
-// be interrupted: the options of the mount decide how long a network share may hang.
+// All providers send their requests through a watchdog, which cancels requests that make no progress. The type retrying
+// wraps a provider: it repeats failed operations, and resumes broken downloads. A folder uses neither, because a system
+// call can't be interrupted: the options of the mount decide how long a network share may hang.
 //
 // # Without locks
 //

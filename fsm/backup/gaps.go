@@ -13,11 +13,12 @@ import (
 // gap is a range of entries that the nodes dropped before they were archived.
 type gap struct {
 	first, last uint64
-	since       time.Time // up to when the archive before it is complete
+	since       time.Time // the archive before the gap is complete up to this time
 }
 
-// CheckGaps looks for gaps in the archived logs that follow backups from List. It returns an error for those after a
-// cluster's newest complete backup, because nothing later can be restored. It describes the older ones in repaired.
+// CheckGaps looks for gaps in the archived log of each cluster in all, which is the result of List. A gap after a
+// cluster's newest complete backup is an error, because no state after the gap can be restored. A gap that a complete
+// backup follows is not an error, and is only described in repaired.
 func (s *Store) CheckGaps(ctx context.Context, all []Backup) (repaired []string, err error) {
 	in := newInventory(all)
 	var open []error
@@ -48,12 +49,12 @@ func (s *Store) CheckGaps(ctx context.Context, all []Backup) (repaired []string,
 	return repaired, errors.Join(open...)
 }
 
-// gaps returns the gaps that the archiver has recorded in the log of a cluster with these backups. It returns
-// ErrDamaged if entries are missing that were once archived. Pruning removes the beginning of the log, but never
-// entries after the newest backup.
+// gaps returns the gaps that the archiver has recorded in a cluster's log. backups are that cluster's backups. It
+// returns ErrDamaged if entries that were once archived are missing.
 //
-// The log of a shard is also interrupted on purpose: between the restore points that pruning has kept, and before each
-// backup that was made without a schedule.
+// Some entries are missing on purpose, and are not reported. Pruning removes the beginning of the log, though never
+// entries after the newest backup. A shard's log also lacks the entries between the restore points that pruning has
+// kept, and the entries before each backup that was made without a schedule.
 func (s *Store) gaps(ctx context.Context, backups []*Backup, log []Part) (found []gap, err error) {
 	if len(log) == 0 {
 		return nil, nil
@@ -63,7 +64,7 @@ func (s *Store) gaps(ctx context.Context, backups []*Backup, log []Part) (found 
 	if err != nil {
 		return nil, err
 	}
-	intended := func(last uint64) bool { // an interruption up to this entry
+	intended := func(last uint64) bool { // whether the entries that end at last are missing on purpose
 		return len(thinned) > 0 && last <= slices.Max(thinned) ||
 			slices.ContainsFunc(backups, func(b *Backup) bool { return b.Shard != "" && b.Index == last })
 	}
@@ -80,7 +81,8 @@ func (s *Store) gaps(ctx context.Context, backups []*Backup, log []Part) (found 
 		if err != nil {
 			return nil, err
 		}
-		switch after := g.last - segment.Skipped; { // the entry after which the archiver wanted to go on
+		// after is the last entry before those that the archiver had to skip.
+		switch after := g.last - segment.Skipped; {
 		case after < g.first:
 			found = append(found, g)
 		case !intended(after) && !intended(g.last):

@@ -81,7 +81,8 @@ func (c countedLists) list(ctx context.Context, prefix string) ([]object, error)
 	return c.bucket.list(ctx, prefix)
 }
 
-// A log has thousands of objects for each day, so it must not be listed again for each of the other shards.
+// A shard's log has thousands of objects for each day, so aligning the shards must not list that log again for each
+// other shard.
 func TestTheCostOfAligningShardsIsLinear(t *testing.T) {
 	listings := func(more ...Shard) int {
 		c := simulate(t)

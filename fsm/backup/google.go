@@ -187,7 +187,7 @@ func (b *googleBucket) open(ctx context.Context, key string, offset int64) (io.R
 	if err != nil {
 		return nil, err
 	}
-	if response.StatusCode != http.StatusPartialContent { // the whole object
+	if response.StatusCode != http.StatusPartialContent { // the response has the whole object, not just a range
 		return skip(response.Body, offset)
 	}
 	return response.Body, nil

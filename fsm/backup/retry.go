@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// retryLimit is for how long after its first failure an operation is repeated.
+	// retryLimit is how long an operation is retried, counted from its first failure.
 	retryLimit = time.Minute
 	// The first repetition follows at once. The pauses then double from minPause to maxPause.
 	minPause = 100 * time.Millisecond
@@ -22,7 +22,7 @@ const (
 // times, so that one bad part doesn't restart a large upload.
 type provider interface {
 	bucket
-	// transient reports whether an error is a response of the store that may be different next time.
+	// transient reports whether err is an error response from the store after which a retry may succeed.
 	transient(err error) bool
 }
 
@@ -35,8 +35,9 @@ func transientStatus(status int) bool {
 	return false
 }
 
-// retrying repeats the operations that a provider gives up on, and continues broken downloads. An attempt that has
-// succeeded unseen does no harm: no write is conditional, and a repeated one stores the same bytes.
+// retrying retries the operations that a provider gives up on, and resumes broken downloads. A retry is safe even if
+// the earlier attempt succeeded and only its response was lost: no write is conditional, and a repeated write stores
+// the same bytes.
 type retrying struct {
 	provider provider
 	reached  atomic.Bool // an operation has succeeded
@@ -67,10 +68,11 @@ func (r *retrying) worthRepeating(err error) bool {
 		return r.provider.transient(err)
 	case failed.phase == receiving:
 		return true
-	case errors.Is(err, errStalled): // the provider's own attempts have used up the time
+	case errors.Is(err, errStalled): // the provider has already spent long enough retrying the stalled request
 		return false
 	}
-	// If the store was never reached, its address or certificate is probably wrong. Say so at once.
+	// Retry a failure to connect only if the store has been reached before. Otherwise its address or certificate is
+	// probably wrong, and the user should see the error at once.
 	return failed.phase == sending || r.reached.Load()
 }
 
@@ -116,14 +118,15 @@ type download struct {
 	bucket *retrying
 	key    string
 	offset int64
-	body   io.ReadCloser // nil after it has broken
+	body   io.ReadCloser // nil after the connection has broken
 }
 
 func (d *download) connect() error {
 	if d.body != nil {
 		return nil
 	}
-	// A response may break after its last byte, and stores refuse an empty range. So ask for that byte again.
+	// Resume one byte early. The connection may have broken after the object's last byte, and stores refuse a request
+	// for an empty range.
 	overlap := min(d.offset, 1)
 	body, err := d.bucket.provider.open(d.ctx, d.key, d.offset-overlap)
 	if err != nil {
@@ -147,7 +150,7 @@ func (d *download) Read(p []byte) (n int, err error) {
 			return nil
 		}
 		_ = d.Close()
-		if n > 0 { // the next call reconnects
+		if n > 0 { // return the bytes that did arrive; the next Read reconnects
 			return nil
 		}
 		return err

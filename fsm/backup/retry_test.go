@@ -19,7 +19,7 @@ import (
 	"time"
 )
 
-// A fault delivers a response that the store has already produced, or fails to.
+// A fault simulates a bad connection. It gets the store's finished response, and decides what reaches the client.
 type fault func(w http.ResponseWriter, r *http.Request, body []byte)
 
 func loseResponse(_ http.ResponseWriter, r *http.Request, _ []byte) { <-r.Context().Done() }
@@ -35,7 +35,8 @@ func stallBody(w http.ResponseWriter, r *http.Request, body []byte) {
 	loseResponse(w, r, body)
 }
 
-// badLink is in front of a store, and applies a fault to the next successful request. It also serves ranges.
+// badLink is a proxy in front of a fake store. It applies a fault to the next successful request, and implements range
+// requests.
 type badLink struct {
 	store        http.Handler
 	next         atomic.Pointer[fault]
@@ -157,7 +158,8 @@ func TestEveryProviderSurvivesABadConnection(t *testing.T) {
 	}
 }
 
-// The first attempt to complete a multipart upload succeeds unseen, so the second finds no such upload.
+// The first attempt to complete a multipart upload succeeds, but its response is lost. The second attempt then gets
+// NoSuchUpload.
 func TestAnUploadWasCompletedUnseen(t *testing.T) {
 	link := &badLink{}
 	s := open(t, "file://"+t.TempDir())
@@ -177,7 +179,7 @@ func TestAnUploadWasCompletedUnseen(t *testing.T) {
 
 var errBusy = errors.New("busy")
 
-// trickling is a provider whose downloads break after two bytes, which take a while.
+// trickling is a provider whose downloads slowly deliver two bytes and then break.
 type trickling struct{ inMemory }
 
 func (trickling) transient(err error) bool { return errors.Is(err, errBusy) }

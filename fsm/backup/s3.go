@@ -117,14 +117,15 @@ func (b *s3Bucket) open(ctx context.Context, key string, offset int64) (io.ReadC
 	if err != nil {
 		return nil, err
 	}
-	if got.ContentRange == nil { // the whole object
+	if got.ContentRange == nil { // the response has the whole object, not just the requested range
 		return skip(got.Body, offset)
 	}
 	return got.Body, nil
 }
 
 func (b *s3Bucket) transient(err error) bool {
-	// If the response to the completion of an upload is lost, the SDK's next attempt finds that upload gone.
+	// If the store completes a multipart upload but its response is lost, the SDK retries and gets NoSuchUpload.
+	// Repeating the whole upload is safe.
 	if api, ok := errors.AsType[smithy.APIError](err); ok && api.ErrorCode() == "NoSuchUpload" {
 		return true
 	}

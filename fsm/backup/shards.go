@@ -40,7 +40,8 @@ func defaultShardCluster(clusters []string, all []Backup) string {
 	return ""
 }
 
-// onlySet returns the id of the cluster to which all backups belong, or "" if there are several.
+// onlySet returns the id of the cluster to which all backups belong, or "" if they belong to several clusters. The
+// shards of one cluster count as one.
 func onlySet(all []Backup) string {
 	set := ""
 	for _, b := range all {
@@ -58,11 +59,12 @@ func (m *Manifest) BelongsTo(cluster string) bool {
 	return m.ClusterID == cluster || m.Set() == cluster
 }
 
-// LastComplete is Find for the latest state of a cluster, or with "" of the store's only one. But it passes over the
-// backups that can't be restored with all shards, which a failed backup leaves behind.
+// LastComplete returns the backup from which to restore a cluster's latest state. That is usually the newest backup, as
+// with Find. Unlike Find, it skips backups that can't be restored together with all other shards, which a failed backup
+// run leaves behind. cluster may be "" if the store has only one cluster.
 func (s *Store) LastComplete(ctx context.Context, cluster string) (*Backup, error) {
 	newest, findErr := s.Find(ctx, Target{Cluster: cluster})
-	if findErr == nil && len(newest.Shards) < 2 { // the store's other clusters don't matter then
+	if findErr == nil && len(newest.Shards) < 2 { // with one shard, no other shard's backup is needed
 		return newest, nil
 	}
 	if findErr != nil && !errors.Is(findErr, ErrDamaged) {
@@ -78,7 +80,8 @@ func (s *Store) LastComplete(ctx context.Context, cluster string) (*Backup, erro
 	return newest, findErr
 }
 
-// beforeFailed returns a cluster's last complete backup if the newer ones have failed, or nil if the newest counts.
+// beforeFailed returns a cluster's last complete backup if all newer backups are left over from failed runs. It returns
+// nil if the caller should use the newest backup.
 func beforeFailed(all []Backup, damaged damages, cluster string) *Backup {
 	own := slices.DeleteFunc(slices.Clone(all), func(b Backup) bool { return b.ClusterID != cluster })
 	at := slices.IndexFunc(own, func(b Backup) bool { return b.Incomplete == nil })
@@ -87,9 +90,11 @@ func beforeFailed(all []Backup, damaged damages, cluster string) *Backup {
 	}
 	complete := &own[at]
 	_, last := complete.Until()
-	// If its log leads past the newest backup, both give the same state, and the newest knows the shards better.
+	// If the complete backup's log reaches past the newest backup, both restore the same state. Prefer the newest then,
+	// because its list of shards is more recent.
 	sameState := last > own[0].Index
-	// Damage is no failed backup. It must be named, because the operator may have another copy.
+	// A newer backup may be incomplete because it is damaged, not because its run failed. Falling back would hide the
+	// damage from the operator, who may have another copy.
 	isNewer := func(d damage) bool {
 		ofShard := func(shard Shard) bool { return shard.Cluster == d.ClusterID }
 		return slices.ContainsFunc(own[0].Shards, ofShard) && !d.Taken.Before(complete.Taken.Truncate(time.Second))

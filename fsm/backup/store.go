@@ -60,7 +60,8 @@ var ErrDamaged = errors.New("the backup is damaged")
 type Manifest struct {
 	Format int    `json:"format"`
 	ID     string `json:"id"`
-	// Taken is when the checkpoint was made, and Node who made it. Without a leader, it is the time of the last entry.
+	// Taken is when the checkpoint was made, and Node is the node that made it. If there was no leader, Taken is the
+	// time of the last log entry.
 	Taken     time.Time `json:"taken"`
 	Node      string    `json:"node"`
 	ClusterID string    `json:"cluster_id"`
@@ -206,7 +207,7 @@ func (s *Store) List(ctx context.Context) ([]Backup, error) {
 	return all, errors.Join(err, damaged.err())
 }
 
-// loadAll is load for the whole store, with the restore points.
+// loadAll loads all backups in the store, and computes their restore points.
 func (s *Store) loadAll(ctx context.Context) (all []Backup, damaged damages, err error) {
 	entries, err := s.Names(ctx, "")
 	if err != nil {
@@ -411,7 +412,8 @@ func (s *Store) add(ctx context.Context, path string, have *stored, start time.T
 	if same, there := have.files[f]; there {
 		return same, false, nil
 	}
-	// The key needs the hash, so a new file is read twice. Only its upload counts towards the rate limit.
+	// The object's key contains the file's hash, so a new file is read twice: here to hash it, and later to upload it.
+	// Only the upload counts towards the rate limit.
 	content := s.reader(ctx, file, nil)
 	content.limit = rate.NewLimiter(rate.Inf, 0)
 	if _, err := io.Copy(io.Discard, content); err != nil {
@@ -434,7 +436,7 @@ func (s *Store) add(ctx context.Context, path string, have *stored, start time.T
 	return f, true, s.bucket.put(ctx, f.Key, from)
 }
 
-// charge waits until the rate limit allows for bytes that were read without it.
+// charge counts bytes that were read at full speed against the rate limit, and waits for as long as the limit requires.
 func (s *Store) charge(ctx context.Context, bytes int64) error {
 	for ; bytes > 0; bytes -= chunkBytes {
 		if err := s.limit.WaitN(ctx, int(min(bytes, chunkBytes))); err != nil {
@@ -484,8 +486,8 @@ func (s *Store) CheckNewest(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// Verify reads all files and the archived log of all backups. progress is told how many bytes are read. Entries that
-// were never archived are no damage: see CheckGaps.
+// Verify reads and checks the files and the archived log of all backups. It calls progress with the number of bytes
+// read so far. Log entries that were never archived don't count as damage: CheckGaps reports them.
 func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 	all, err := s.List(ctx)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 const (
 	// stallLimit is how long a request may wait for the store without sending or receiving a byte.
 	stallLimit = 30 * time.Second
-	// Up to bufferedBytes of an upload may still be in socket buffers, where their progress can't be seen. The upload
-	// gets another stallLimit for each drainBytes of them.
+	// Up to bufferedBytes of an upload may still be in socket buffers, where the watchdog can't see their progress. So
+	// an upload's timeout grows by one stallLimit for every drainBytes that may be buffered.
 	bufferedBytes = 4 << 20
 	drainBytes    = 2 << 20
 )
@@ -39,8 +39,8 @@ type networkError struct {
 
 func (e *networkError) Unwrap() error { return e.error }
 
-// watchdog is the HTTP client of all providers. It ends requests that make no progress. It works below the SDKs,
-// because they buffer megabytes: from above, a slow upload looks like a dead one.
+// watchdog is the HTTP client of all providers. It cancels requests that make no progress. It sits between the SDKs and
+// the network because the SDKs buffer megabytes, so their callers can't tell a slow upload from a dead one.
 type watchdog struct {
 	send  func(*http.Request) (*http.Response, error)
 	limit time.Duration // see stallLimit
@@ -113,12 +113,13 @@ func (w *watch) expire() {
 	conn := w.conn
 	w.mu.Unlock()
 	w.cancel()
-	if conn != nil { // HTTP/2 would send the next attempt over the same dead connection
+	if conn != nil { // close it, or HTTP/2 would send the next attempt over the same dead connection
 		_ = conn.Close()
 	}
 }
 
-// explain wraps an error of the request. A stall must not look like a cancellation, which no SDK retries.
+// explain wraps a request's error in a networkError. If the watchdog has cancelled the request, it reports errStalled
+// instead of the cancellation, because no SDK retries a cancelled request.
 func (w *watch) explain(err error) error {
 	if err == nil {
 		return nil
@@ -132,7 +133,8 @@ func (w *watch) explain(err error) error {
 }
 
 func (w *watch) watchUpload(body io.ReadCloser) io.ReadCloser {
-	if body == nil || body == http.NoBody { // net/http would take a wrapped one for a body of unknown length
+	// Don't wrap an empty body: net/http would treat the wrapper as a body of unknown length.
+	if body == nil || body == http.NoBody {
 		return body
 	}
 	return requestBody{body, w}
@@ -154,7 +156,8 @@ type responseBody struct {
 	watch *watch
 }
 
-// Read doesn't count the time between two calls, in which the caller may wait for its rate limit or its disk.
+// Read runs the stall timer only during the call. Between calls, the caller may be waiting for its rate limit or its
+// disk, which is not the store's fault.
 func (b responseBody) Read(p []byte) (int, error) {
 	b.watch.timer.Reset(b.watch.limit)
 	n, err := b.ReadCloser.Read(p)

@@ -33,7 +33,7 @@ func TestSlowTransfersAreNotEnded(t *testing.T) {
 		}
 		defer response.Body.Close()
 		for err == nil {
-			time.Sleep(time.Hour) // for the rate limit
+			time.Sleep(time.Hour) // as if the caller were waiting for its rate limit
 			_, err = response.Body.Read(make([]byte, 1))
 		}
 		if err := response.Request.Context().Err(); err != nil {

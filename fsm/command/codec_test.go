@@ -179,7 +179,7 @@ func level8Commands() []*Command {
 	}
 }
 
-// level10Commands has what came with format level 10.
+// level10Commands returns commands that use the fields added in format level 10.
 func level10Commands() []*Command {
 	step := &ModelChange{
 		Step: ModelChange_COPY, Generation: 7, Embedder: "e", Model: "m", Dimension: 3, OldModelGone: true, Serving: 5,

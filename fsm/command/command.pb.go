@@ -219,12 +219,12 @@ type ModelChange_Step int32
 
 const (
 	ModelChange_UNSPECIFIED ModelChange_Step = 0
-	ModelChange_BEGIN       ModelChange_Step = 1 // adds a waiting generation, in place of any other
-	ModelChange_COPY        ModelChange_Step = 2 // BEGIN in the shards that lack the generation
-	ModelChange_CLOSE       ModelChange_Step = 3 // makes the leaders give texts their waiting vector first
+	ModelChange_BEGIN       ModelChange_Step = 1 // adds a waiting generation, and replaces any that is already waiting
+	ModelChange_COPY        ModelChange_Step = 2 // acts like BEGIN, but only in a shard that lacks the generation
+	ModelChange_CLOSE       ModelChange_Step = 3 // makes the leaders embed each text with the new model before the old one
 	ModelChange_CONFIRM     ModelChange_Step = 4 // allows a switch that loses many vectors
 	ModelChange_CANCEL      ModelChange_Step = 5 // retires the waiting generation
-	ModelChange_SWITCH      ModelChange_Step = 6 // makes it serve, and retires the other
+	ModelChange_SWITCH      ModelChange_Step = 6 // makes the waiting generation serve, and retires the old one
 )
 
 // Enum value maps for ModelChange_Step.
@@ -1542,13 +1542,13 @@ func (x *PutCollection) GetModelChange() *ModelChange {
 	return nil
 }
 
-// ModelChange is a step of a change of the model that keeps the old vectors until the new ones are complete.
-// cluster/embedder/DESIGN.md has the states.
+// ModelChange is one step of changing a collection's embedding model. The old vectors (the serving generation) stay in
+// use until the new vectors (the waiting generation) are complete. cluster/embedder/DESIGN.md describes the states.
 type ModelChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Step  ModelChange_Step       `protobuf:"varint,1,opt,name=step,proto3,enum=snipdb.command.v1.ModelChange_Step" json:"step,omitempty"`
-	// The waiting generation: see snippet.NextGeneration. It is 0 in a client's CANCEL and CONFIRM, which mean any, and in
-	// the COPY of a collection that isn't changing.
+	// Identifies the waiting generation: see snippet.NextGeneration. It is 0 in a client's CANCEL or CONFIRM, which
+	// applies to whichever generation is waiting. It is also 0 in a COPY if the collection's model isn't changing.
 	Generation    int64  `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Embedder      string `protobuf:"bytes,3,opt,name=embedder,proto3" json:"embedder,omitempty"` // for BEGIN and COPY; empty: the one that was set last
 	Model         string `protobuf:"bytes,4,opt,name=model,proto3" json:"model,omitempty"`       // for BEGIN, COPY and SWITCH; empty: unknown
@@ -1871,7 +1871,7 @@ type PutDocument struct {
 	CreatedMs     *int64                 `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3,oneof" json:"created_ms,omitempty"` // when it was created elsewhere; absent: now on creation, unchanged on replacement
 	ExpiresMs     int64                  `protobuf:"varint,8,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`       // when the document expires; 0: never
 	RenewedMs     int64                  `protobuf:"varint,61,opt,name=renewed_ms,json=renewedMs,proto3" json:"renewed_ms,omitempty"`      // when its text was replaced elsewhere; 0: see renew in package fsm
-	SavedMs       int64                  `protobuf:"varint,62,opt,name=saved_ms,json=savedMs,proto3" json:"saved_ms,omitempty"`            // when it was last changed elsewhere; 0: when its text was written
+	SavedMs       int64                  `protobuf:"varint,62,opt,name=saved_ms,json=savedMs,proto3" json:"saved_ms,omitempty"`            // for a copy: when the original was last changed; 0: when its text was written
 	Staged        *StagedChunks          `protobuf:"bytes,60,opt,name=staged,proto3" json:"staged,omitempty"`                              // instead of snippets, if these don't fit into a log entry; not in a batch
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3076,8 +3076,9 @@ type SetVectors struct {
 	Vectors      []*NumberedVector      `protobuf:"bytes,4,rep,name=vectors,proto3" json:"vectors,omitempty"`
 	// The leader has found no outdated vector below this number: see snippet.Collection.CheckedBelow. 0: unchanged.
 	CheckedBelow uint64 `protobuf:"varint,5,opt,name=checked_below,json=checkedBelow,proto3" json:"checked_below,omitempty"`
-	// The space of the generation for which the vectors were made; 0: the collection's id. If it is the waiting one, an
-	// empty vector says that the model refuses the text. If it is retired, the command changes nothing.
+	// The space (key prefix) of the generation for which the vectors were made; 0 means the collection's id. For the
+	// waiting generation, an empty vector means that the model refuses the text. If the generation has been retired, the
+	// command changes nothing.
 	Space         uint32 `protobuf:"varint,6,opt,name=space,proto3" json:"space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3161,7 +3162,7 @@ type DropVectors struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CollectionId  uint32                 `protobuf:"varint,1,opt,name=collection_id,json=collectionId,proto3" json:"collection_id,omitempty"`
 	Dimension     uint32                 `protobuf:"varint,2,opt,name=dimension,proto3" json:"dimension,omitempty"` // of the new vectors: the collection gets it with the last removal
-	Retired       bool                   `protobuf:"varint,3,opt,name=retired,proto3" json:"retired,omitempty"`     // removes those of the retired generation instead
+	Retired       bool                   `protobuf:"varint,3,opt,name=retired,proto3" json:"retired,omitempty"`     // remove the retired generation's vectors, not the serving ones
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4891,9 +4892,11 @@ type Place struct {
 	Move       uint64 `protobuf:"varint,3,opt,name=move,proto3" json:"move,omitempty"`                               // Result.move
 	Revision   uint64 `protobuf:"varint,4,opt,name=revision,proto3" json:"revision,omitempty"`                       // Result.current_revision: a new document gets a higher revision
 	IdReleased bool   `protobuf:"varint,6,opt,name=id_released,json=idReleased,proto3" json:"id_released,omitempty"` // the transaction has released the id or deleted the collection: skip the id index check
-	// The old shard's WRONG_SHARD, or a later entry of that shard. A new document depends on it.
+	// During a migration: the log position at which the old shard answered WRONG_SHARD, or a later position of that
+	// shard. Creating a document records a dependency on this position, so that no reader sees the id in both shards.
 	After *Position `protobuf:"bytes,100,opt,name=after,proto3" json:"after,omitempty"`
-	// For a deletion or patch of listed documents: the shard must have the slot of the command's scope.
+	// For a deletion or patch of listed documents: refuse the command unless this shard has the slot of the owner to
+	// which the command is scoped.
 	InOwnerSlot   bool `protobuf:"varint,101,opt,name=in_owner_slot,json=inOwnerSlot,proto3" json:"in_owner_slot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5798,7 +5801,7 @@ type MovedID struct {
 	Snippets       []byte                 `protobuf:"bytes,4,opt,name=snippets,proto3" json:"snippets,omitempty"`                                 // the checksum of the snippets, because an embedder's vectors don't change the revision
 	DocumentStays  bool                   `protobuf:"varint,5,opt,name=document_stays,json=documentStays,proto3" json:"document_stays,omitempty"` // only the id's slot leaves, so its new shard gets an id index entry
 	LeaveIdEntry   bool                   `protobuf:"varint,6,opt,name=leave_id_entry,json=leaveIdEntry,proto3" json:"leave_id_entry,omitempty"`  // only the document leaves, so this shard writes an id index entry for it
-	Generation     int64                  `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`                            // of the collection's serving vectors, because a switch doesn't change the checksum
+	Generation     int64                  `protobuf:"varint,7,opt,name=generation,proto3" json:"generation,omitempty"`                            // the serving generation, because a switch of models doesn't change the checksum
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -5947,7 +5950,8 @@ type MovedDocument struct {
 	// The shard in which the document was created, and its ordinal there. They keep its place in listings by time.
 	OriginShard   string `protobuf:"bytes,7,opt,name=origin_shard,json=originShard,proto3" json:"origin_shard,omitempty"`
 	OriginOrdinal uint64 `protobuf:"varint,8,opt,name=origin_ordinal,json=originOrdinal,proto3" json:"origin_ordinal,omitempty"`
-	// The generations of the snippets' vectors. The target leaves out those of a generation that it doesn't have.
+	// The generations to which the snippets' vectors belong. If the new shard doesn't have a generation, it discards that
+	// generation's vectors.
 	ServingGeneration int64 `protobuf:"varint,9,opt,name=serving_generation,json=servingGeneration,proto3" json:"serving_generation,omitempty"`
 	WaitingGeneration int64 `protobuf:"varint,10,opt,name=waiting_generation,json=waitingGeneration,proto3" json:"waiting_generation,omitempty"`
 	Backdated         bool  `protobuf:"varint,11,opt,name=backdated,proto3" json:"backdated,omitempty"` // see snippet.Document
@@ -6437,7 +6441,8 @@ type Catalog struct {
 	Move    uint64                 `protobuf:"varint,8,opt,name=move,proto3" json:"move,omitempty"`       // the number of the latest move: see SetSlots.move
 	Level   uint32                 `protobuf:"varint,100,opt,name=level,proto3" json:"level,omitempty"`   // the format level that all shards have reached; 0 while that is below 10
 	// Below level 10, the default shard stores the idempotency keys of all deletions and patches of listed documents.
-	// Those keys have expired at this time, in Unix milliseconds. It is 0 if the first catalog had a level.
+	// This is the time by which all those keys will have expired, in Unix milliseconds. It is 0 if the catalog has had a
+	// level from the start, so that there are no such keys.
 	OldKeysExpireMs int64 `protobuf:"varint,101,opt,name=old_keys_expire_ms,json=oldKeysExpireMs,proto3" json:"old_keys_expire_ms,omitempty"`
 	// The remaining fields are set only in the copies that nodes of other shards keep.
 	ClusterId     string       `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`

@@ -151,10 +151,12 @@ const PointIndexesLevel = 8
 // embedder, and the vectors of decomposed text are replaced.
 const ComposedLevel = 8
 
-// GenerationsLevel is the format level from which a collection keeps its vectors while it gets those of a new model.
+// GenerationsLevel is the format level from which a collection keeps its old vectors while a new model embeds its
+// texts.
 const GenerationsLevel = 10
 
-// BackdatedLevel is the format level from which a document records that it is an unchanged copy, with its own time.
+// BackdatedLevel is the format level from which a copy of a document, such as one imported from an export, can keep the
+// time at which its original was last saved.
 const BackdatedLevel = 10
 
 // CatalogLevel is the format level from which the catalog records the level of all shards. Once it does, routers set

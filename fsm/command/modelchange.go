@@ -2,8 +2,9 @@ package command
 
 import "github.com/snipdb/snipdb/storage/snippet"
 
-// CopyOfChange returns the step that gives another shard the generations of a collection. It is nil if the collection's
-// model has never changed, so that shards below GenerationsLevel don't get it.
+// CopyOfChange returns the COPY step that tells another shard a collection's serving and waiting generations. It
+// returns nil if the collection's model has never changed and isn't changing, so that the step is never sent to a shard
+// below GenerationsLevel.
 func CopyOfChange(c *snippet.Collection) *ModelChange {
 	if c.Generation == 0 && !c.Changing() {
 		return nil

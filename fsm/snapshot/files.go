@@ -42,7 +42,7 @@ func listFiles(dir string) ([]File, error) {
 // errIncomplete means that somebody has deleted a part of a snapshot.
 var errIncomplete = fmt.Errorf("%w: it is incomplete", ErrCorrupt)
 
-// checkFiles returns errIncomplete unless all files are in the directory, with their lengths.
+// checkFiles returns errIncomplete if one of the files is missing from dir or has the wrong size.
 func checkFiles(dir string, files []File) error {
 	for _, f := range files {
 		info, err := os.Lstat(filepath.Join(dir, f.Name))

@@ -28,7 +28,7 @@ type Reader struct {
 	sent       chan struct{} // closed when no file is open any more
 }
 
-// newReader opens a snapshot. The caller pins it.
+// newReader returns a reader of a snapshot. The caller must pin the snapshot, so that it isn't removed meanwhile.
 func newReader(s *Store, m *metaFile) *Reader {
 	r := &Reader{store: s, meta: m, dir: filepath.Join(s.dir, m.Raft.ID, dbName), sent: make(chan struct{})}
 	r.from, r.to = io.Pipe()

@@ -169,7 +169,7 @@ func (s *Store) checkCluster(id string) error {
 func (s *Store) Scratch() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_ = s.ensureDir() // if this fails, so does the caller's checkpoint
+	_ = s.ensureDir() // the error can be ignored: the caller's checkpoint then fails too
 	for {
 		s.scratch++
 		dir := filepath.Join(s.dir, "checkpoint-"+strconv.FormatUint(s.scratch, 10)+tmpSuffix)
@@ -258,7 +258,9 @@ func (s *Store) Import(checkpoint, clusterID string, index, term uint64) (io.Rea
 // can't be read for another reason is an error (invariant P7).
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	metas, err := s.metas()
-	if err == nil && len(metas) == 0 { // a new snapshot may have replaced the one that was being read
+	// A new snapshot may have replaced the old one during the listing, so that both were missed. List again under the
+	// lock.
+	if err == nil && len(metas) == 0 {
 		s.mu.Lock()
 		metas, err = s.metas()
 		s.mu.Unlock()
@@ -339,7 +341,7 @@ func (s *Store) reap(keep string) {
 	}
 }
 
-// ids lists the visible snapshots. A directory that was removed has none.
+// ids returns the ids of the snapshots in the store's directory. If the directory was removed, the list is empty.
 func (s *Store) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

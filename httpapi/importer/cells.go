@@ -44,7 +44,8 @@ var (
 	codeColumn = regexp.MustCompile(
 		`(?i)version|release|\bzip|postal|\bplz|phone|telefon|\btel\b|code|isbn|sku|^(section|chapter|clause)$`)
 	versionColumn = regexp.MustCompile(`(?i)version$`)
-	// smallFloat matches a number such as 1e-05, as PostgreSQL and Python write it, which is no mixedCode.
+	// smallFloat matches a number such as 1e-05, as PostgreSQL and Python write it. mixedCode matches such a number
+	// too, but it must not be treated as a code.
 	smallFloat = regexp.MustCompile(`^[1-9]e-\d\d$`)
 
 	isoTime    = regexp.MustCompile(`^\d{4}-\d\d-\d\d($|T\d\d:)`)

@@ -21,16 +21,17 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file infers which columns of a CSV file have vectors, JSON, arrays or booleans, as PostgreSQL writes them. One
-// cell can't tell, because f and {name} are also text. So a column has a type only if all its cells so far parse as
-// that type, and one of them is unlikely to be text.
+// This file infers which columns of a CSV file hold vectors, JSON, arrays or booleans, as PostgreSQL writes them. A
+// single cell isn't enough to decide, because "f" and "{name}" may also be plain text. So a column gets a type only if
+// all its cells so far parse as that type, and at least one cell is unlikely to be text.
 
 const (
-	// typeFileBytes is how much of a file is read twice to infer the types, and typeStreamBytes how much of a stream is
-	// buffered for that. With vectors, sampleBytes are only a dozen rows.
+	// To infer the types, up to typeFileBytes of a file are read in an extra pass. A stream can't be read twice, so up
+	// to typeStreamBytes of it are buffered. The usual sample (sampleBytes) is too small: it holds only a dozen rows
+	// with vectors.
 	typeFileBytes   = 256 << 20
 	typeStreamBytes = 16 << 20
-	// typeSampleRows is after how many rows that ends, if no column seems to have a type.
+	// typeSampleRows is the number of rows after which the inference stops if no column seems to have a type.
 	typeSampleRows = 1000
 	// vectorSampleCells is how many cells decide whether a column has vectors, which are slow to parse.
 	vectorSampleCells = 100
@@ -43,23 +44,25 @@ const (
 	typeBoolean typeSet = 1 << iota
 	typeJSON
 	typeArray
-	typeNumberArray // implies typeArray, like typeBooleanArray
+	typeNumberArray // this type and typeBooleanArray both imply typeArray
 	typeBooleanArray
 
 	anyArray = typeArray | typeNumberArray | typeBooleanArray
 	anyType  = typeBoolean | typeJSON | anyArray
 )
 
-// columnType is what the cells of a column have shown so far.
+// columnType collects the evidence about a column's type from the cells seen so far.
 type columnType struct {
-	// possible has the types as which all cells parse. evident has those of which a cell is typical, and likely those
-	// for which that is so in a table from PostgreSQL.
+	// possible holds the types as which every cell parses. evident holds the types for which some cell is strong
+	// evidence, as {"a":1} is for JSON. likely holds the types with weaker evidence, such as a lone "t", which counts
+	// only if the table comes from PostgreSQL.
 	possible, evident, likely typeSet
 	hasTrue, hasFalse         bool
-	// A column with the name of a vector counts its cells. A few damaged ones must not cost the others their vectors.
+	// If the column is named like a vector, vectors and others count the cells that are and aren't vectors. The
+	// majority decides, so that a few damaged cells don't make the whole column text.
 	minDimension    int // see Options.minDimension
 	vectors, others int
-	dimension       int // of its first vector
+	dimension       int // the dimension of the column's first vector
 }
 
 func (c *columnType) hasVectors() bool { return c.vectors > c.others }
@@ -73,17 +76,18 @@ type tableTypes struct {
 
 var (
 	postgresTime = regexp.MustCompile(`^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?[-+]\d\d$`)
-	// quantifier matches what is an array only in a table from PostgreSQL, and otherwise rather a set or a pattern.
+	// quantifier matches a cell such as {1,3}. That is an array in a table from PostgreSQL, but elsewhere it is more
+	// likely a set or part of a regular expression.
 	quantifier = regexp.MustCompile(`^\{\d+,\d+\}$`)
 )
 
-// observe narrows the column's types by a cell that isn't empty.
+// observe updates the evidence about the column's type with one cell, which must not be empty.
 func (c *columnType) observe(cell string) {
 	if c.minDimension > 0 {
 		if vector := parseVector(cell); len(vector) >= c.minDimension {
 			c.vectors++
 			c.dimension = cmp.Or(c.dimension, len(vector))
-			c.possible = 0 // it stays text until chooseVector takes it
+			c.possible = 0 // a vector is kept as text until chooseVector parses it
 			return
 		}
 		c.others++
@@ -109,10 +113,11 @@ func (c *columnType) observeJSON(cell string) typeSet {
 		return 0
 	}
 	switch {
-	case cell[0] != '{' && cell[0] != '[': // a number says nothing
+	case cell[0] != '{' && cell[0] != '[': // a scalar, such as a number, is no evidence of JSON
 	case strings.Contains(cell, `"`):
 		c.evident |= typeJSON
-	case len(cell) == len("{}"), strings.Contains(cell, ", "): // jsonb has spaces; [1] and [1,5] may be references
+	// jsonb writes a space after each comma. Without that space, [1] and [1,5] may be citations.
+	case len(cell) == len("{}"), strings.Contains(cell, ", "):
 		c.likely |= typeJSON
 	}
 	return typeJSON
@@ -139,13 +144,13 @@ func (c *columnType) observeArray(cell string) typeSet {
 		return 0
 	case elements > 1 && !quantifier.MatchString(cell):
 		c.evident |= anyArray
-	case !strings.HasPrefix(cell, "{{"): // {{name}} is a placeholder in any table
+	case !strings.HasPrefix(cell, "{{"): // {{name}} is a template's placeholder, even in a table from PostgreSQL
 		c.likely |= anyArray
 	}
 	return fits
 }
 
-// of returns the types as which a column is read; none for ordinary cells.
+// of returns the types that have been inferred for a column. The set is empty for an ordinary column.
 func (t *tableTypes) of(c *columnType) typeSet {
 	if t.fromPostgres {
 		return c.possible & (c.evident | c.likely)
@@ -153,7 +158,8 @@ func (t *tableTypes) of(c *columnType) typeSet {
 	return c.possible & c.evident
 }
 
-// inferTypes sets l.types. It returns the reader to go on with, which is still at the beginning of the table.
+// inferTypes sets l.types. The caller must continue with the returned reader, which is still at the beginning of the
+// table.
 func (in *input) inferTypes(r *bufio.Reader, l *layout, isWholeFile bool) (*bufio.Reader, error) {
 	t := &l.types
 	t.columns = make([]columnType, len(l.names))
@@ -161,12 +167,13 @@ func (in *input) inferTypes(r *bufio.Reader, l *layout, isWholeFile bool) (*bufi
 		return slices.Contains(textNames, normalizeName(name))
 	})
 	for i, name := range l.names {
-		// Beside a text, a column such as "notes" is ordinary metadata.
+		// If the table has a text column, a column such as "notes" is ordinary metadata, and so may have a type.
 		isSpare := hasTextName && !in.namesColumns() && slices.Contains(summaryNames, normalizeName(name))
 		if !in.isRaw(name) || isSpare {
 			t.columns[i] = columnType{possible: anyType, minDimension: in.minDimension(name)}
 		}
-		if in.Decimals == AsText || codeColumn.MatchString(name) { // as for a cell with one number
+		// Where a single number would stay text, as a postal code does, the numbers in an array stay text too.
+		if in.Decimals == AsText || codeColumn.MatchString(name) {
 			t.columns[i].possible &^= typeNumberArray
 		}
 	}
@@ -222,7 +229,8 @@ func (l *layout) observeFurtherRows(file io.Reader, maxBytes int64) {
 			return
 		}
 		guard.Left = limit.MaxValue
-		// A row with more separators than a few vectors have is too costly to be parsed twice.
+		// Stop at a row that has more separators than four vectors of the largest dimension. Parsing it twice would
+		// cost too much.
 		separators.count = limit.MaxObjects - 4*snippet.MaxDimension
 		row, err := table.Read()
 		if err != nil || head.N == 0 { // at maxBytes, the row may be incomplete
@@ -234,8 +242,9 @@ func (l *layout) observeFurtherRows(file io.Reader, maxBytes int64) {
 	}
 }
 
-// typedValue returns the value of a cell in column i, unless it is an ordinary one. It observes the cell too, because
-// the column may have been empty in the sample.
+// typedValue converts a cell of column i to the column's inferred type. ok is false for an ordinary cell, which the
+// caller must convert. The cell also counts as evidence for the type, because the column may have been empty in the
+// sample.
 func (in *input) typedValue(l *layout, i int, cell string) (_ value, ok bool) {
 	c := &l.types.columns[i]
 	if c.hasVectors() {
@@ -245,14 +254,15 @@ func (in *input) typedValue(l *layout, i int, cell string) (_ value, ok bool) {
 	c.observe(cell)
 	types := l.types.of(c)
 	if types == 0 && l.types.of(&before) == 0 {
-		// In a column that is mostly text, this keeps chooseVector from taking what looks like a vector.
+		// If a cell looks like a vector but its column is mostly text, isText keeps chooseVector from using the cell.
 		return value{text: cell, isText: !c.hasVectors()}, c.vectors > before.vectors
 	}
 	if types == typeBoolean {
 		return value{text: cell, json: strconv.AppendBool(nil, cell == "t"), written: cell}, true
 	}
 	raw := jsontext.Value(cell)
-	isEmptyObject := types&typeJSON != 0 && strings.Contains(l.names[i], "meta") // only {} is both JSON and an array
+	// Only {} is both valid JSON and a PostgreSQL array. In a column named like "metadata", it is an empty object.
+	isEmptyObject := types&typeJSON != 0 && strings.Contains(l.names[i], "meta")
 	if types&typeArray != 0 && !isEmptyObject {
 		raw = arrayAsJSON(cell, types)
 	}
@@ -282,12 +292,12 @@ func arrayAsJSON(cell string, types typeSet) jsontext.Value {
 		}
 		return element
 	})
-	raw, _ := json.Marshal(list) // after an error, fitsMetadata refuses it
+	raw, _ := json.Marshal(list) // if this fails, fitsMetadata rejects the result
 	return raw
 }
 
-// liftColumns moves the members of a row's JSON to the top level, for the columns at which an object of a JSON file
-// has that done. The row's own id and text take precedence.
+// liftColumns turns the members of a JSON column such as "metadata" into top-level fields of the row. It does so for
+// the same names as in a JSON file. The row's own id and text columns take precedence over these members.
 func (rec *record) liftColumns() {
 	f := rec.fields
 	rec.hasID = true
@@ -301,7 +311,7 @@ func (rec *record) liftColumns() {
 	rec.lifted = f.lift(names)
 }
 
-// hasTextInJSON reports whether a row of the sample has a text among the members that liftColumns moves.
+// hasTextInJSON reports whether any sampled row has a text field inside a JSON column that liftColumns would unpack.
 func (in *input) hasTextInJSON(l *layout) bool {
 	return slices.ContainsFunc(l.sample, func(row []string) bool {
 		f := fields{}

@@ -35,7 +35,7 @@ func (rec *record) lookUp(wanted, flag string) (name string, v value, err error)
 		if first, v, err = rec.lookUp(first, flag); err != nil {
 			return "", v, err
 		}
-		inner.fields, _ = jsonFields(v.json) // anything but an object has no members
+		inner.fields, _ = jsonFields(v.json) // a value that isn't an object yields no fields
 		name = first + "."
 	}
 	member, v, missing := inner.lookUp(rest, flag)
@@ -45,7 +45,8 @@ func (rec *record) lookUp(wanted, flag string) (name string, v value, err error)
 	return name + member, v, nil
 }
 
-// remove deletes the field at a path that lookUp has returned, and an object that is left empty.
+// remove deletes the field at a path that lookUp has returned. If that leaves the enclosing object empty, it deletes
+// the object too.
 func (f fields) remove(path string) {
 	first, rest, _ := strings.Cut(path, ".")
 	var members map[string]jsontext.Value
@@ -54,14 +55,14 @@ func (f fields) remove(path string) {
 		return
 	}
 	delete(members, rest)
-	raw, _ := json.Marshal(members, json.Deterministic(true)) // they have just been parsed
+	raw, _ := json.Marshal(members, json.Deterministic(true)) // can't fail: the members have just been parsed
 	f[first] = value{json: raw}
 	if len(members) == 0 {
 		delete(f, first)
 	}
 }
 
-// ownerField returns the owners' type and the field with their ids.
+// ownerField splits Options.OwnerField into the type of the owners and the name of the field that holds their ids.
 func (o *Options) ownerField() (ownerType, field string) {
 	if ownerType, field, ok := strings.Cut(o.OwnerField, "/"); ok {
 		return ownerType, field
@@ -69,7 +70,8 @@ func (o *Options) ownerField() (ownerType, field string) {
 	return "user", o.OwnerField
 }
 
-// namedOwner returns the owner in Options.OwnerField, or nil. The field stays in the metadata, for filters.
+// namedOwner returns the owner whose id is in the record's field Options.OwnerField, or nil. The field stays in the
+// metadata, so that filters can use it.
 func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
 	if in.OwnerField == "" || rec.isText {
 		return nil, nil
@@ -79,14 +81,17 @@ func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
 		rec.lifted = []string{"metadata"}
 	}
 	ownerType, field := in.ownerField()
-	// A column and a member of the metadata may have the same name, and neither may stand in for the other.
+	// Look among the record's original fields first. A column and a member of the metadata may have the same name, and
+	// after lifting, one could be mistaken for the other.
 	asWritten := record{fields: rec.unlifted, columns: rec.columns}
 	name, v, err := asWritten.lookUp(field, "--owner-field")
 	if err != nil {
 		name, v, err = rec.lookUp(field, "--owner-field")
 	}
 	switch {
-	case err != nil && in.Owner == nil: // it may be a typo, and a document can't get an owner later
+	// Fail rather than store the document without an owner. The field's name may be mistyped, and an owner can't be
+	// added later.
+	case err != nil && in.Owner == nil:
 		return nil, err
 	case err != nil, v.empty:
 		in.Note(fmt.Sprintf("a record has no value in %.60q, so it gets the owner of the import, or none", field))
@@ -103,11 +108,13 @@ const (
 	// maxReportedColumns and maxColumnRoles bound the note about the columns of a file.
 	maxReportedColumns = 40
 	maxColumnRoles     = 4
-	// maxNotesBeforeColumns leaves room for other notes in a folder with many different tables.
+	// Once an import has maxNotesBeforeColumns notes, it adds no more notes about columns. That leaves room for other
+	// notes if a folder has many different tables.
 	maxNotesBeforeColumns = 12
 )
 
-// columnRoles has, by name, what the columns of a file's typed records became.
+// columnRoles records what each column of a file was used for, such as "id", "text" or "vector", so that the user can
+// be told. It covers only typed records (see record.typed).
 type columnRoles struct {
 	roles     map[string][]string
 	truncated bool
@@ -133,7 +140,8 @@ func (c *columnRoles) hasVector(name string) bool {
 	return slices.ContainsFunc(c.roles[name], func(role string) bool { return strings.HasPrefix(role, "vector") })
 }
 
-// addRecord adds the fields with the id, the title and the text, and those that have remained as metadata.
+// addRecord records the roles of a record's fields: which became the id, the title and the text, and which remain as
+// metadata.
 func (c *columnRoles) addRecord(rec *record, id, title string, texts []string) {
 	c.add(cmp.Or(id, rec.takenID), "id")
 	c.add(title, "title")
@@ -167,7 +175,7 @@ func (v value) typeName() string {
 	return "string"
 }
 
-// noteColumns says what the columns of the file became, if it had typed records.
+// noteColumns adds a note that tells the user what each column was used for. Only a file with typed records gets one.
 func (in *input) noteColumns() {
 	c := &in.columns
 	if len(c.roles) == 0 || len(in.Notes) >= maxNotesBeforeColumns {

@@ -10,8 +10,8 @@
 // remaining fields become metadata. Formats with structure are converted to Markdown, and each text is split into
 // snippets. Tables and JSON are streamed, so a file may be larger than memory.
 //
-// Two rules hold for every reader. What it leaves out, it counts in Source.LeftOut. And its time and memory are linear
-// in the size of its input after decompression, which has a limit; see limits_test.go.
+// Every reader follows two rules. It counts whatever it leaves out in Source.LeftOut. And its time and memory are
+// linear in the decompressed size of its input, which is limited; see limits_test.go.
 //
 // A Source yields documents in a fixed order, numbered from 1: by line in a file with one document per line, otherwise
 // by position in the input. After a failure the user resumes from such a number, so the same input must always produce
@@ -40,7 +40,7 @@
 //	record.go, row.go, ids.go    the document of a record, and its id
 //	extended.go                  a document of the HTTP API that has further keys
 //	owner.go                     the caller's owner in place of the file's
-//	vectors.go, columns.go       its vector and its owner, and the note on what each column became
+//	vectors.go, columns.go       a record's vector and owner, and the note on what each column became
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata
 //

@@ -132,7 +132,8 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	}
 	rec.lifted = f.unwrap()
 	wrapped := len(rec.lifted) > 0
-	if !wrapped { // before lift, because the author in a document's metadata is not a speaker
+	// Find the speaker before the metadata is lifted, because an author in the metadata is not a speaker.
+	if !wrapped {
 		rec.speaker, rec.speakerField = f.speaker()
 		rec.speaker = cmp.Or(rec.speaker, around.speaker)
 		rec.plain = f["metadata"].json.Kind() != '{' && f["meta"].json.Kind() != '{'
@@ -144,7 +145,8 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			rec.id = f.takeID()
 		}
 	}
-	rec.textField = f.find(textNames, hasText) // also before lift, which may add a text from the metadata
+	// Choose the text field before lift too, because lift may add an unrelated text from the metadata.
+	rec.textField = f.find(textNames, hasText)
 	rec.lifted = append(rec.lifted, f.lift(metadataNames)...)
 	f.unwrapNode()
 	rec.fields = f
@@ -195,7 +197,9 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 		return nil, err
 	}
 	exported := depth == 0 && doc.Snippets != nil
-	if doc.SavedAt != nil && (!exported || doc.CreatedAt == nil) { // another program's field, which becomes metadata
+	// Outside an export of snipdb, saved_at is another program's field. Read the object as an ordinary record, so that
+	// the field becomes metadata.
+	if doc.SavedAt != nil && (!exported || doc.CreatedAt == nil) {
 		return nil, nil
 	}
 	if exported && doc.SavedAt == nil && in.SavedAt != nil {
@@ -444,8 +448,8 @@ func (f fields) takeID() string {
 // metadataNames are the fields whose members are the metadata.
 var metadataNames = []string{"metadata", "meta"}
 
-// lift moves the members of the named objects to the top level, without replacing existing fields. It returns the
-// names of those that it has removed.
+// lift replaces each of the named objects by its members, which become top-level fields. It overwrites no existing
+// field. It returns the names of the objects that it has replaced.
 func (f fields) lift(names []string) (lifted []string) {
 	for _, name := range names {
 		var members fields

@@ -21,16 +21,17 @@ var strictly = json.JoinOptions(json.RejectUnknownMembers(true), json.MatchCaseI
 // vectorFields are the fields of wire.SnippetInput besides the text, as normalizeName returns them.
 var vectorFields = []string{"vector", "vectorbase64", "model", "embeddedby", "embeddedfrom"}
 
-// isOneDocument reports whether an object has an id and a list of snippets. A user who names the field with the text
-// asks for a document for each object that has this field.
+// isOneDocument reports whether an object has an id and a list of snippets. It is always false if the user has named
+// the text field (Options.Text), because then every object with that field becomes a document of its own.
 func (in *input) isOneDocument(f fields) bool {
 	return len(in.Text) == 0 && isID(f["id"]) && f["snippets"].json.Kind() == '['
 }
 
-// extendedRecord returns the record of an object for which isOneDocument is true. f has the fields of raw. The result
-// is nil if the snippets aren't the object's text, so that it is read like any other record.
+// extendedRecord returns the record of an object for which isOneDocument is true. f holds the parsed fields of raw. It
+// returns nil if "snippets" turns out not to hold the object's text. The caller then reads the object like any other
+// record.
 func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, depth int) (*record, error) {
-	var members map[string]jsontext.Value // unlike f, they keep the texts byte for byte
+	var members map[string]jsontext.Value // unlike f, members preserves the texts byte for byte
 	if err := json.Unmarshal(raw, &members); err != nil {
 		return nil, notDocument(err)
 	}
@@ -40,7 +41,8 @@ func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, de
 	}
 	hasAPISnippets := json.Unmarshal(members["snippets"], new([]wire.SnippetInput), strictly) == nil
 	isExport := hasAPISnippets && isScalar(f["created_at"])
-	// Other programs have snippets as excerpts beside a text. In an export, a key such as "review" is only a remark.
+	// In other programs' files, "snippets" may be mere excerpts, with the real text in another field. In an export of
+	// snipdb the snippets are the text, even if somebody has added a text field such as "review".
 	hasOtherText := in.findText(f, hasText)
 	snippetsAreText := isExport || !hasOtherText
 	if len(list) == 0 { // only an export has documents without any text
@@ -72,7 +74,7 @@ func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, de
 		givenID = f[id].plain()
 	}
 	if givenID != "" && givenID != doc.ID {
-		members["id"], _ = json.Marshal(doc.ID) // it was decoded from JSON
+		members["id"], _ = json.Marshal(doc.ID) // can't fail: the id was decoded from JSON
 		doc.ID = givenID
 	}
 	if title != "" {
@@ -92,7 +94,7 @@ func (in *input) extendedSnippets(list []jsontext.Value) ([]wire.SnippetInput, e
 		if json.Unmarshal(raw, &snippets[i], strictly) == nil {
 			continue
 		}
-		f, _ := jsonFields(raw) // the enclosing object has been decoded
+		f, _ := jsonFields(raw) // can't fail: the enclosing object has been decoded
 		text := f.find(textNames, func(value) bool { return true })
 		if text == "" {
 			return nil, nil
@@ -111,14 +113,15 @@ func (in *input) extendedSnippets(list []jsontext.Value) ([]wire.SnippetInput, e
 	return snippets, nil
 }
 
-// takeKnownMembers removes the members that have a name and a type of the HTTP API, and returns them as a document.
+// takeKnownMembers builds a document from the members whose name and type match a field of the HTTP API, and deletes
+// them from the map.
 func takeKnownMembers(members map[string]jsontext.Value) (doc wire.DocumentInput) {
 	// Without created_at, saved_at is another program's field.
 	taken := map[string]bool{"snippets": true, "savedat": members["created_at"] == nil}
 	// In reverse order, the API's own spelling "title" comes before "Title", and wins.
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(members))) {
 		alone, err := json.Marshal(map[string]jsontext.Value{name: members[name]})
-		extended := doc // a decoder that fails may have set a part of the field
+		extended := doc // decode into a copy, because a failed decoding may leave a field partly set
 		if err == nil && !taken[normalizeName(name)] && json.Unmarshal(alone, &extended, strictly) == nil {
 			doc = extended
 			taken[normalizeName(name)] = true
@@ -128,7 +131,8 @@ func takeKnownMembers(members map[string]jsontext.Value) (doc wire.DocumentInput
 	return doc
 }
 
-// addToMetadata adds members to a document's metadata. A name that is taken gets "_2" or a higher number after it.
+// addToMetadata adds members to a document's metadata. If the metadata already has a member's name, the member gets the
+// suffix "_2", or "_3" and so on.
 func (in *input) addToMetadata(doc *wire.DocumentInput, members map[string]jsontext.Value) (err error) {
 	if len(members) == 0 {
 		return nil

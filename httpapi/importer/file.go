@@ -26,7 +26,7 @@ type Result struct {
 
 // Failure is a part of a file that could not be read.
 type Failure struct {
-	// Number is Item.Number.
+	// Number is the position of the failed record in the file: see Item.Number.
 	Number int    `json:"number"`
 	ID     string `json:"id,omitempty"`
 	Detail string `json:"detail"`

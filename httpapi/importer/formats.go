@@ -75,7 +75,7 @@ func (in *input) openContainer() (*office.Container, error) {
 		return nil, err
 	}
 	head := make([]byte, len(compoundFile))
-	_, _ = file.ReadAt(head, 0) // a shorter file can't be a container
+	_, _ = file.ReadAt(head, 0) // a file that is too short fails the checks below
 	switch {
 	case string(head) == compoundFile:
 		return nil, errors.New("it has a password, or the format of Office 97; save it again without these")

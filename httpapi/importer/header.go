@@ -71,7 +71,8 @@ func (o *Options) guessHeader(shape tableShape, found [][]string) int {
 	return header
 }
 
-// withoutHeader makes all rows data if the user names the text by the number of its column, as in "column_3".
+// withoutHeader treats the table as having no header, so that all rows are data, if the user names the text column by
+// its number, as in "column_3".
 func (o *Options) withoutHeader(l *layout, found [][]string) {
 	if len(o.Text) == 0 || o.hasTextColumn(l.names) {
 		return

@@ -178,7 +178,9 @@ func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) b
 	if others > 0 {
 		return false
 	}
-	if o.namesTextByNumber(len(other)) { // the table has no header, unless it is one that leaves this column unnamed
+	// If the user names the text column by its number, the table usually has no header. This row can be the header only
+	// if it leaves that column unnamed.
+	if o.namesTextByNumber(len(other)) {
 		return own > others && o.hasTextColumn(columnNamesOf(row.cells))
 	}
 	if isNameAboveSentences(other, below) {
@@ -188,7 +190,8 @@ func (o *Options) isBetterHeader(row topRow, other []string, below [][]string) b
 	return own >= 0 && own > others
 }
 
-// namesTextByNumber reports whether the user has named the text as in "column_3", in a table with so many columns.
+// namesTextByNumber reports whether the user has named the text column by its number, as in "column_3", and a table
+// with the given number of columns has that column.
 func (o *Options) namesTextByNumber(columns int) bool {
 	return len(o.Text) > 0 && o.hasTextColumn(columnNamesOf(make([]string, columns)))
 }

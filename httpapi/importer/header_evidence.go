@@ -96,7 +96,9 @@ func headerVote(cell string, values []string) int {
 	case slices.Contains(values, cell):
 		return -1
 	case shape >= 0 && most(func(v string) bool { return valueShape(v) == shape }):
-		return -2 // outweighs the vote of a column of sentences, where "Notes" may be data
+		// The cell has the same shape as the values below it, so the row is probably data. This vote counts double, to
+		// outweigh a column of sentences whose first cell, such as "Notes", only looks like a header.
+		return -2
 	case shape >= 0, missingValue.MatchString(cell):
 		return 0
 	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell):

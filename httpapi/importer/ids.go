@@ -28,7 +28,7 @@ func (in *input) id(own string, rec *record) (string, error) {
 	return in.numberedID(rec), nil
 }
 
-// numberedID returns the id that the current record has by its number in the file.
+// numberedID returns an id made from the current record's number in its file, such as faq.csv:7.
 func (in *input) numberedID(rec *record) string {
 	id := strconv.Itoa(in.count)
 	if rec.enclosing {
@@ -52,9 +52,9 @@ func PartID(id string, number int) string {
 // madeSuffix matches what numberedID, readText and PartID append to a file's path.
 var madeSuffix = regexp.MustCompile(`^(:\d+(:parent)?)?(#\d+)?$`)
 
-// FileInID returns the name with which an id begins if it is made of a file's path, and otherwise "". That is Prefix
-// and the path, which may lack the extensions of compressions. numbered is set if a record's number follows, as in
-// faq.csv:7.
+// FileInID checks whether an id was generated from a file's path. If so, name is the beginning of the id: Prefix and
+// the path, possibly without a compression's extension such as .gz. Otherwise name is "". numbered is true if a
+// record's number follows the name, as in faq.csv:7.
 func (o *Options) FileInID(id, file string) (name string, numbered bool) {
 	for _, unpacked := range unpackedNames(file) {
 		name := o.Prefix + unpacked
@@ -92,7 +92,8 @@ func (o *Options) Key(id string, owner *wire.Owner) string {
 }
 
 // uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
-// another file has the id, it becomes "PATH#ID". namedOwner is the document's owner as the file has it, or nil.
+// another file uses the same id, this document gets "PATH#ID". namedOwner is the owner that the file gives the
+// document, or nil.
 func (f *files) uniqueID(
 	in *input, rec *record, doc *wire.DocumentInput, namedOwner *wire.Owner, number int,
 ) (string, error) {
@@ -113,7 +114,9 @@ func (f *files) uniqueID(
 		first, taken = f.seen.find(key(id))
 	}
 	owner := cmp.Or(namedOwner, f.Owner)
-	if f.ForceOwner { // an export may have one id both without an owner and with the caller's
+	// Compare the owners as the file names them. An export may have two documents with one id, one without an owner and
+	// one owned by the caller, and these collide too.
+	if f.ForceOwner {
 		owner = namedOwner
 	}
 	switch {

@@ -116,7 +116,8 @@ func readLines(in *input, r *bufio.Reader, escaped bool, yield func(record) bool
 		if len(text) > 0 {
 			for _, rec := range in.topRecords(text, record{id: bulkID}) {
 				rec.line = number
-				if rec.err != nil && !rec.nested && postgres.IsEscapedJSON(text) { // the head didn't show it
+				// The line has COPY's escapes, which weren't detected at the beginning of the file.
+				if rec.err != nil && !rec.nested && postgres.IsEscapedJSON(text) {
 					rec.err = fmt.Errorf("%w; %s", rec.err, escapedAdvice)
 				}
 				if !yield(rec) {

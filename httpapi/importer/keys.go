@@ -10,11 +10,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The members of an object such as "metadata" are moved among a record's own fields, where keep renames those whose
-// names are taken: "id" becomes "id_2". This file gives them their names back once the id, the title and the text have
-// left. The other name stays too, because filters rely on it.
+// lift moves the members of an object such as "metadata" to a record's top level. If a member's name is taken there,
+// fields.keep renames the member: "id" becomes "id_2". Once the fields with the id, the title and the text have been
+// removed, the original name may be free again, and this file restores it. The member is also kept as "id_2", because
+// existing filters rely on that name.
 
-// take records a field that choose removes although it is a member of the metadata.
+// take remembers a member of the metadata that choose removes from the fields, so that restoreKeys can put it back.
 func (rec *record) take(name string, v value) {
 	if rec.taken == nil {
 		rec.taken = fields{}
@@ -25,7 +26,8 @@ func (rec *record) take(name string, v value) {
 	rec.taken[name] = v
 }
 
-// restoreKeys adds the members of a record's metadata under their own names, and reports those that have another.
+// restoreKeys adds the members that were renamed or removed back to metadata, under their original names. A note tells
+// the user about each member that is stored under a different name.
 func (in *input) restoreKeys(rec *record, metadata map[string]any) {
 	members := fields{}
 	maps.Copy(members, rec.taken)
@@ -48,7 +50,7 @@ func (in *input) restoreKeys(rec *record, metadata map[string]any) {
 		if v.json != nil {
 			metadata[v.key] = v.json
 		}
-		raw, _ := json.Marshal(metadata) // fill reports an error
+		raw, _ := json.Marshal(metadata) // fill reports the error, if there is one
 		switch {
 		case len(raw) > snippet.MaxMetadataBytes && isStored:
 			delete(metadata, v.key)

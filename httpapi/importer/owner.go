@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file implements Options.ForceOwner, with which the caller decides whose a file's documents are.
+// This file implements Options.ForceOwner, which gives all documents of a file the owner that the caller chooses.
 
 // ErrIDCollision is the error of an item that would replace an earlier item of its file, because Options.ForceOwner
 // gives both the same owner. ReadFile fails with it.
@@ -18,16 +18,16 @@ var ErrIDCollision = errors.New("their ids would collide under one owner; use a 
 // syncMarks are the metadata fields by which an upload or an import finds the documents of a file's earlier version.
 var syncMarks = []string{"_upload", "_upload_by", "_import"}
 
-// forceOwner replaces the owner that a document names by the caller's.
+// forceOwner replaces the owner that the file gives a document with Options.Owner.
 func (in *input) forceOwner(doc *wire.DocumentInput) {
 	namesCaller := doc.Owner != nil && *doc.Owner == *in.Owner
 	if doc.Owner != nil && !namesCaller {
-		// Unlike Note, this counts even if the file has caused too many other notes.
+		// Bypass in.Note, which would drop this note if the file has already caused too many others.
 		in.Notes["a document is stored under "+ownerName(in.Owner)+", although the file names another owner"]++
 		doc.Owner = in.Owner
 	}
-	// An owner's own export keeps its marks, so that the owner's next sync recognises the documents. Any other mark
-	// would make the sync of an unrelated file treat the document as its own.
+	// When owners import their own exports, the documents keep their syncMarks, so that the next sync recognises them.
+	// All other marks are dropped, or the sync of an unrelated file could treat the document as part of that file.
 	if !namesCaller || isMarkedForOther(doc.Metadata, ownerName(in.Owner)) {
 		in.dropSyncMarks(doc)
 	}
@@ -52,7 +52,7 @@ func isMarkedForOther(metadata []byte, owner string) bool {
 func (in *input) dropSyncMarks(doc *wire.DocumentInput) {
 	var metadata map[string]jsontext.Value
 	if json.Unmarshal(doc.Metadata, &metadata) != nil {
-		return // the document has no metadata, or the node refuses it
+		return // there is no metadata, or it is invalid and the node will refuse it
 	}
 	before := len(metadata)
 	for _, name := range syncMarks {

@@ -154,7 +154,7 @@ func TestParquet(t *testing.T) {
 		}
 	}
 	file := parquetOf(t, parquetRows(), parquet.Compression(&parquet.Lz4Raw))
-	for at := range file { // any of these bytes may be a length
+	for at := range file { // try every byte, because any of them may be part of a length field
 		damaged := file[:at] + "\xff\xff\xff\x7f" + file[min(at+4, len(file)):]
 		if bytes, _ := allocated("f.parquet", damaged); bytes > 100<<20 {
 			t.Errorf("with damage at byte %d: %d MiB", at, bytes>>20)

@@ -150,7 +150,7 @@ func nameFor(content string) string {
 	return "f.csv"
 }
 
-// A table may be sorted by a column, so that its first rows say little about it.
+// If a table is sorted by a column, the first rows aren't typical of that column's values.
 func TestTypesAreInferredFromTheLastRowToo(t *testing.T) {
 	row := `x,f,f,"[` + strings.Repeat("0.123456789,", 30) + "1]\"\n"
 	table := "text,sex,done,vector\n" + strings.Repeat(row, 1100) + "x,m,f,\n"

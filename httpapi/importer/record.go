@@ -63,26 +63,30 @@ type record struct {
 	// row marks a row of a table, which is found by all its cells with words. columns is nil if they have no order.
 	row     bool
 	columns []column
-	// typed marks a row of a database's table: it has a vector in a string, a column with one of the types of
-	// column_types.go, or a column that the user has named as the vector or the owner.
+	// typed marks a record that seems to be a row from a database. Such a record has a vector written as a string, a
+	// column with a type from column_types.go, or a column that the user has named as the vector or the owner.
 	typed bool
-	// vector is the one that chooseVector has taken. nullVector is set if its field is null instead.
+	// vector is the vector that chooseVector has found. nullVector is set instead if the vector's field is null or all
+	// zeros.
 	vector     wire.Floats
 	nullVector bool
 	// namedVector is set if Options.Vector applies to the record.
 	namedVector bool
-	// vectorColumns are those of the row's table, and bareText is set if these keep other cells out of its text.
+	// vectorColumns names the columns of the row's table that hold vectors. bareText is set if, because the table has
+	// vectors, the row's other cells must not be appended to its text.
 	vectorColumns []string
 	bareText      bool
-	// takenID is the field that had the id, and lifted are those whose members were moved to the top level.
+	// takenID names the field from which the id was taken. lifted names the objects, such as "metadata", whose members
+	// were moved to the top level.
 	takenID string
 	lifted  []string
-	// unlifted has the fields as they were before that, if Options.OwnerField is set.
+	// unlifted is a copy of the fields from before any members were moved to the top level. It is set only with
+	// Options.OwnerField.
 	unlifted fields
 	// taken has the members of the metadata that choose has removed, because they became the id or the title or repeat
 	// another field. They return to the metadata, where filters expect them.
 	taken fields
-	// jsonText has the cells with JSON as they are written. It is the text of a row that has no other.
+	// jsonText holds the row's JSON cells verbatim. They become the row's text if it has no other text.
 	jsonText []string
 	// hidden marks a row that Excel doesn't show.
 	hidden bool
@@ -108,13 +112,14 @@ type value struct {
 	empty bool
 	// shown is what Excel shows, if that says more than text: 5.25%, ~~40~~, [text](url).
 	shown string
-	// written is the cell of a CSV file from which json was parsed by the type of its column.
+	// written is the original text of a CSV cell that was converted to json because of its column's type.
 	written string
 	// isText marks a cell that looks like a vector in a column of texts.
 	isText bool
 	// inner marks a member of an object such as "metadata" that was moved to the top level.
 	inner bool
-	// key is the name of that member. keep also gives it to a field that the member merely repeats.
+	// key is the original name of such a member. If the member only duplicates a top-level field, fields.keep sets key
+	// on that field.
 	key string
 }
 
@@ -304,7 +309,7 @@ func (f fields) prose(words int) (names []string) {
 	return names
 }
 
-// shortText is the length in bytes up to which a text may also be a value for filters.
+// shortText is the length in bytes up to which a field that is used as text may also stay in the metadata, for filters.
 const shortText = 256
 
 const titleAsText = "the title is stored as the text, because there is no other"
@@ -343,7 +348,8 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 			doc.CreatedAt = &wire.Time{Time: at}
 		}
 	}
-	// A row may have only a vector or empty JSON. If it failed, a sync would delete nothing of its file any more.
+	// A database row may have no text, only a vector or empty JSON. Its id then serves as its text. Failing the row
+	// instead would keep every sync from deleting the file's stale documents.
 	isTableRow := rec.vector != nil || rec.typed && rec.columns != nil
 	isBlank := strings.TrimSpace(rec.text) == ""
 	idIsText := isBlank && isTableRow && doc.Title == "" && !rec.optional
@@ -450,7 +456,7 @@ func (in *input) replace(f fields, name string, by *string) {
 	}
 }
 
-// choose finds the vector, the id, the title and the text among the fields, and takes them out.
+// choose finds the record's vector, id, title and text, and removes them from its fields.
 func (in *input) choose(rec *record) error {
 	if err := in.chooseVector(rec); err != nil {
 		return err
@@ -466,7 +472,7 @@ func (in *input) choose(rec *record) error {
 	if err := cmp.Or(idErr, titleErr, textErr); err != nil {
 		return err
 	}
-	if id != "" { // JSON may have a member without a name
+	if id != "" { // "" means no id field, and must not select a JSON member whose name is empty
 		rec.id = cmp.Or(strings.TrimSpace(f[id].plain()), rec.id)
 	}
 	if title != "" {
@@ -474,7 +480,8 @@ func (in *input) choose(rec *record) error {
 	}
 	rec.text = f.join(texts)
 	more := in.otherCells(rec, texts, id, title)
-	// The application that has filled a table may filter by any member of its metadata.
+	// Keep the members of a database row's metadata, because the application that wrote the table may filter by any of
+	// them.
 	isForFilters := func(v value) bool { return v.inner && (rec.typed || rec.nullVector) }
 	for _, name := range append(texts, id, title) {
 		stays := name == title && isForFilters(f[name])
@@ -521,13 +528,14 @@ func (f fields) join(names []string) string {
 	return strings.Join(parts, "\n\n")
 }
 
-// guessText takes the text of a record from all values that read like one, at any depth. Short ones stay in the
-// metadata too, where filters can use them, and so do lists and objects unless they are too large for it. It
-// returns the names of their fields.
+// guessText builds a record's text from all values that read like prose, at any depth, and returns the names of their
+// fields. Short values also stay in the metadata, where filters can use them. So do lists and objects, unless they are
+// too large for metadata.
 func (in *input) guessText(rec *record) (names []string) {
 	var texts []string
 	candidates := slices.Sorted(maps.Keys(rec.fields))
-	// mem0's text may have two words, and another field repeats it in lemmas.
+	// In a record from mem0, the text is always "data". Guessing would fail: that text may be only two words long, and
+	// another field holds a lemmatized copy.
 	isMem0 := slices.Contains(rec.lifted, "payload") && isScalar(rec.fields["data"]) && isScalar(rec.fields["hash"])
 	if isMem0 {
 		candidates = []string{"data"}

@@ -28,7 +28,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 	isReadable := len(texts) > 0 || guessed || title != ""
 	hasVector := rec.columns == nil && f.hasVector()
 	if rec.vector != nil || rec.bareText {
-		hasVector = isReadable // a row whose text is null has nothing but its cells
+		hasVector = isReadable // if the row's text is null, its other cells must supply the text after all
 	}
 	if len(in.Text) > 0 || hasVector || rec.enclosing {
 		rec.speaker = ""
@@ -66,7 +66,7 @@ func (in *input) otherCells(rec *record, texts []string, id, title string) strin
 		isIDOrTitle := c.name == id || c.name == title
 		switch {
 		case text == "" || slices.Contains(texts, c.name) || c.name == rec.speakerField:
-		case v.written != "" && v.json.Kind() == '{': // a column of JSON is for filters
+		case v.written != "" && v.json.Kind() == '{': // a JSON object is metadata for filters, not text
 		case v.text != "" && v.text == rec.text: // it repeats the text
 		case c.name == title && v.shown == "": // the title has all of it
 		case c.name == id && !isProse(text, 2): // an id is searched for only if it has several words

@@ -43,7 +43,7 @@ type Item struct {
 	Lines []int
 	// Exported is set if the document is a line of an export of snipdb.
 	Exported bool
-	// NullVector is set if the record has a field for a vector, which is null. Later records may have vectors.
+	// NullVector is set if the record's vector field is null or all zeros. Later records may still have vectors.
 	NullVector bool
 	// Err is set if this document could not be read. Others may follow.
 	Err error
@@ -106,15 +106,16 @@ type Options struct {
 	// ID, Title and Text name the fields that hold the id, the title and the text. If empty, common names are tried.
 	ID, Title string
 	Text      []string
-	// Vector names the field with the vector, and OwnerField that with the owner's id, as "TYPE/FIELD", or "FIELD" for
-	// the type "user". Both may be paths, such as "cmetadata.user_id".
+	// Vector names the field that holds the vector. OwnerField names the field that holds the owner's id, as
+	// "TYPE/FIELD", or just "FIELD" for owners of type "user". Both fields may be paths, such as "cmetadata.user_id".
 	Vector, OwnerField string
-	// Dimension is that of the collection. Vectors that are strings, as pgvector writes them, are left out if they have
-	// another. If it is 0, the first document decides: by its vector, or else it is DefaultDimension, which is that of
-	// the embedder that a new collection gets, or negative if that is unknown.
+	// Dimension is the collection's dimension. A vector written as a string, as pgvector does, is left out if its
+	// dimension differs. If Dimension is 0, the first document sets it: to the length of its vector, or to
+	// DefaultDimension if it has no vector. DefaultDimension is the dimension of the embedder that a new collection
+	// gets, or negative if that is unknown.
 	Dimension, DefaultDimension int
-	// EmbeddedFiles has the files (Item.File) whose vectors the collection's embedder has made so far. Their vectors
-	// that are strings are left out too, unless Vector is set.
+	// EmbeddedFiles lists the files (Item.File) whose documents got their vectors from the collection's embedder in
+	// earlier imports. In these files, vectors written as strings are left out, unless Vector is set.
 	EmbeddedFiles map[string]bool
 	// DropVectors leaves out all vectors, whoever has made them.
 	DropVectors bool
@@ -136,10 +137,11 @@ type Options struct {
 	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool
 	Owner       *wire.Owner
-	// ForceOwner replaces the owners that documents name by Owner, which must be set. See also ErrIDCollision.
+	// ForceOwner gives every document the owner Owner, even if the file names another one. Owner must be set. See also
+	// ErrIDCollision.
 	ForceOwner bool
-	// SavedAt returns the saved_at for a line of an export that lacks it, or nil. It gets the id and the owner as the
-	// line has them. It may be nil.
+	// SavedAt, if not nil, is called for each line of an export that lacks saved_at, with the id and the owner in that
+	// line. It returns the time to use, or nil.
 	SavedAt func(id string, owner *wire.Owner) *wire.Time
 	// Previous is what an earlier import of the same folder has stored; nil if that is not known.
 	Previous Previous
@@ -382,7 +384,7 @@ type input struct {
 	unpacked *limit.Budget
 
 	columns      columnRoles
-	single       bool // as in files
+	single       bool // the import reads a single file, not a folder or an archive
 	embedded     bool // the file is one of Options.EmbeddedFiles
 	mayBeEscaped bool // see postgres.MayBeEscapedJSON
 }

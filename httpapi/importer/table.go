@@ -51,7 +51,7 @@ type layout struct {
 	sample            [][]string // rows below
 	// written has the comments and the rows above the header as a CSV file has them. It is empty for a sheet.
 	written []string
-	types   tableTypes // only of a CSV file
+	types   tableTypes // set only for a CSV file
 }
 
 // rows returns a CSV reader. With lazy, a quotation mark inside a value is read literally.

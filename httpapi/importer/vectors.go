@@ -16,26 +16,29 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file finds the vector of a record. A list of JSON is always sent, and a collection with another dimension
-// refuses its document. A string, as pgvector writes it, is left out instead: released versions import such a table
-// into any collection, and that must keep working.
+// This file finds the vector of a record. A vector is either a JSON list, or a string such as "[1,2]", which pgvector
+// writes. The two are treated differently if the collection has another dimension. A list is sent anyway, and the node
+// refuses the document. A string is left out, and the document is stored without it: released versions import such a
+// table into any collection, and that must keep working.
 
-// shortVectorName matches the abbreviations that tables use.
+// shortVectorName matches column names that abbreviate "vector" or "embedding", such as "title_vec".
 var shortVectorName = regexp.MustCompile(`(?i)(^|_)(vec|emb|embed)($|_)`)
 
-// embeddingName matches the names that mean nothing but an embedding, unlike "speed_vector" and "embed_size".
+// embeddingName matches field names that can only mean an embedding. It doesn't match "speed_vector" or "embed_size".
 var embeddingName = regexp.MustCompile(`(?i)^(vector|vec|emb|embed)s?$|embeddings?$`)
 
-// minEmbeddingDimension is how many numbers it takes under a less clear name. Fewer may be coordinates or a colour.
+// minEmbeddingDimension is how many numbers a field with an ambiguous name, such as "speed_vector", needs to count as
+// an embedding. Fewer numbers may be coordinates or a colour.
 const minEmbeddingDimension = 8
 
 // sparseVector matches pgvector's sparsevec: {1:0.5,7:2}/100.
 var sparseVector = regexp.MustCompile(`^\{\d+:[-+\d.e,:]+\}/\d+$`)
 
-// minUnnamedDimension is how many numbers make a field with another name worth a note.
+// minUnnamedDimension applies to fields that aren't named like a vector. If such a field has at least this many
+// numbers, a note suggests --vector.
 const minUnnamedDimension = 32
 
-// otherVectors names in Source.LeftOut the vectors beside the one that the user has named.
+// otherVectors is the label in Source.LeftOut for vectors that are dropped because the user has named another field.
 const otherVectors = "vectors of other fields"
 
 func parseVector(text string) wire.Floats { return postgres.Vector(text, snippet.MaxDimension) }
@@ -45,7 +48,8 @@ func isVectorName(name string) bool {
 	return strings.Contains(name, "vector") || strings.Contains(name, "embedding")
 }
 
-// minDimension returns how many numbers make a string in this field a vector, or 0 if its name isn't that of one.
+// minDimension returns how many numbers a string in the named field needs to count as a vector. It returns 0 if the
+// name doesn't suggest a vector.
 func (o *Options) minDimension(name string) int {
 	switch {
 	case o.Vector != "" && normalizeName(name) == normalizeName(o.Vector):
@@ -58,7 +62,8 @@ func (o *Options) minDimension(name string) int {
 	return minEmbeddingDimension
 }
 
-// usesNamedVector reports whether Options.Vector applies to a record. A folder may have other tables too.
+// usesNamedVector reports whether Options.Vector applies to a record. When a single file is imported, it always does.
+// In a folder or an archive, which may hold different tables, it applies only to records that have the field.
 func (in *input) usesNamedVector(rec *record) bool {
 	if in.Vector == "" {
 		return false
@@ -67,8 +72,8 @@ func (in *input) usesNamedVector(rec *record) bool {
 	return err == nil || in.single
 }
 
-// chooseVector takes a vector that is a string, or that the user has named, out of the fields. It leaves lists to
-// listVector.
+// chooseVector moves the record's vector from its fields to rec.vector, if the vector is written as a string or the
+// user has named its field. listVector handles the other vectors, which are JSON lists.
 func (in *input) chooseVector(rec *record) error {
 	f := rec.fields
 	rec.namedVector = in.usesNamedVector(rec)
@@ -114,7 +119,7 @@ func (in *input) chooseVector(rec *record) error {
 	why := in.whyNoVectors(len(vector), rec.namedVector)
 	if why == "" && snippet.VectorOf(vector).Validate() != nil {
 		why = "all their numbers are zero"
-		rec.nullVector = true // it is a placeholder, and must not decide the collection's dimension
+		rec.nullVector = true // a zero vector is a placeholder, and must not decide the collection's dimension
 	}
 	if why != "" {
 		in.LeaveOut("vectors", 1)
@@ -128,7 +133,8 @@ func (in *input) chooseVector(rec *record) error {
 	return nil
 }
 
-// stringVectors returns the vectors that a record has as strings, by field. It has nil for a vector that is null.
+// stringVectors returns the record's vectors that are written as strings, by field name. A vector field that is null
+// maps to nil.
 func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 	vectors := map[string]wire.Floats{}
 	for _, name := range rec.vectorColumns {
@@ -139,7 +145,7 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 	for name, v := range rec.fields {
 		vector := parseVector(v.text)
 		minDimension := 0
-		if len(vector) > 1 || v.empty { // most fields are neither, and their names needn't be examined
+		if len(vector) > 1 || v.empty { // skip the check of the name unless the value is a vector or null
 			minDimension = in.minDimension(name)
 		}
 		hasVectorName := minDimension > 0
@@ -162,14 +168,16 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 
 var vectorSuffix = regexp.MustCompile(`(?i)(vector|embedding|vec|emb|embed)s?$`)
 
-// endsLikeVector tells "title_embedding" from "embedding_model", for a field whose value is null.
+// endsLikeVector reports whether a field's name ends in a word for a vector, as "title_embedding" does and
+// "embedding_model" doesn't. It is used when the value is null, so that only the name can decide.
 func endsLikeVector(name string) bool { return vectorSuffix.MatchString(name) }
 
-// vectorField returns the field with the vector of the text, or "". It adds the one that the user names to vectors.
+// vectorField returns the name of the field that holds the text's vector, or "". If the user has named the field, it
+// also parses the value and adds it to vectors.
 func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (string, error) {
 	if !rec.namedVector {
 		names := slices.Sorted(maps.Keys(vectors))
-		if len(names) > 1 { // "embedding" belongs to the text rather than "title_embedding"
+		if len(names) > 1 { // prefer a plain name such as "embedding" to one such as "title_embedding"
 			names = slices.DeleteFunc(names, func(name string) bool { return !isRole(name) })
 		}
 		if len(names) != 1 {
@@ -193,7 +201,8 @@ func (in *input) vectorField(rec *record, vectors map[string]wire.Floats) (strin
 
 const keepVectorsAdvice = `to keep them, import into a new collection: snipctl collection create NAME --embedder ""`
 
-// whyNoVectors returns why the strings of this file are not stored as vectors; "" if they are.
+// whyNoVectors returns the reason for leaving out this file's vectors that are written as strings, or "" if they can be
+// stored.
 func (in *input) whyNoVectors(dimension int, named bool) string {
 	switch {
 	case in.DropVectors:
@@ -209,7 +218,8 @@ func (in *input) whyNoVectors(dimension int, named bool) string {
 	return ""
 }
 
-// settleDimension predicts the dimension that a document gives a collection which has none yet.
+// settleDimension sets f.Dimension, if it is still 0, to the dimension that the collection will have once the item is
+// stored.
 func (f *files) settleDimension(item *Item) {
 	switch {
 	case f.Dimension != 0, item.Err != nil, item.NullVector:
@@ -220,7 +230,8 @@ func (f *files) settleDimension(item *Item) {
 	}
 }
 
-// hasListVector reports whether listVector may find a vector. The lists in the cells of a table are only metadata.
+// hasListVector reports whether listVector may find a vector in the record. It is false for a table's row, in which
+// lists count as metadata.
 func (rec *record) hasListVector() bool {
 	for name, v := range rec.fields {
 		if rec.columns == nil && mayBeVector(name, v) && len(listsIn(v)) > 0 {
@@ -235,13 +246,14 @@ func mayBeVector(name string, v value) bool {
 	return v.text == "" && !v.empty && len(v.json) > len("[]") && isVectorName(name)
 }
 
-// listsIn returns a value that is a list, or else the lists in an object of named vectors.
+// listsIn returns the value itself if it is a list. For an object of named vectors, it returns the members that are
+// lists.
 func listsIn(v value) (lists []jsontext.Value) {
 	if v.json.Kind() == '[' {
 		return []jsontext.Value{v.json}
 	}
 	var named map[string]jsontext.Value
-	if json.Unmarshal(v.json, &named) != nil || named["indices"] != nil { // a sparse one
+	if json.Unmarshal(v.json, &named) != nil || named["indices"] != nil { // "indices" marks a sparse vector
 		return nil
 	}
 	for _, one := range named {
@@ -252,8 +264,9 @@ func listsIn(v value) (lists []jsontext.Value) {
 	return lists
 }
 
-// listVector removes a vector that is a list from the fields and returns it. If there are several, it returns nil and
-// leaves them, because it can't tell which belongs to the text. With DropVectors, it removes them all.
+// listVector finds the record's vector among its JSON lists, removes that field, and returns the vector. If there are
+// several vectors, it can't tell which belongs to the text, so it leaves them as metadata and returns nil. With
+// DropVectors, it removes them all.
 func (in *input) listVector(rec *record) (vector wire.Floats) {
 	f := rec.fields
 	var found []string

@@ -1,6 +1,5 @@
-// Package loader has the rules by which the documents of a file are stored where one write is not enough. snipctl
-// import and a node's uploads both follow them, each through its own Collection. It reads no files: package importer
-// does.
+// Package loader stores a file's documents in the cases that take more than one write. Both snipctl import and a node's
+// uploads use it, each with its own implementation of Collection. It reads no files: package importer does.
 //
 //   - text.go stores a text that is continued in further documents, and finds the continuations of earlier versions.
 //   - quota.go computes what documents add to a quota, and predicts whether a sequence of writes fits.
@@ -11,19 +10,23 @@
 // snipctl (cmd/internal/ctl/ingest) streams a folder of any size, and resumes by writing documents again. An upload
 // (httpapi/internal/write) has one file in memory, and its retry must apply nothing twice. Therefore:
 //
-//   - Ordinary documents are lines of a bulk import for snipctl, and batches with idempotency keys for an upload.
-//   - Only snipctl swaps in several steps. Those steps depend on what is stored, so a retry would not find their keys.
-//   - Only snipctl writes a document in parts, if it is too large for one request. An upload sends no requests.
+//   - snipctl sends ordinary documents as lines of a bulk import. An upload writes batches with idempotency keys.
+//   - Only snipctl swaps documents in several steps. The steps depend on what is stored, so a retried upload would take
+//     different steps, which wouldn't match the stored idempotency keys.
+//   - Only snipctl writes a document in parts, if it is too large for one request. An upload runs inside the node, and
+//     sends no requests.
 //
-// Stale rows are those that an earlier version of a file had, and the present one lacks. Both callers tell a numbered
-// row by importer.Options.FileInID, and delete after they have written. But they have different evidence, in marks that
-// are stored and can't change, so each finds its own:
+// A row is stale if an earlier version of a file had it, and the current version doesn't. Both callers recognize the id
+// of a numbered row with importer.Options.FileInID, and delete stale rows after writing the new ones. But they store
+// different marks in the metadata, whose format can't change, so each has its own code to find stale rows:
 //
-//   - snipctl's _import names a folder, and is on all its documents. A sync lists them before it writes, because it
-//     skips the unchanged ones, and follows rows to other files. Its doubt is whether the folder is complete.
-//   - An upload's _upload names only a file, and only sync=true begins to write it, so rows are also found by their
-//     ids. An upload lists them after it has written, and goes by their times, because a replay must not undo a later
-//     upload. Its file is complete; its doubt is whether a file of the same name was another owner's (_upload_by).
+//   - snipctl's mark, _import, names a folder, and is on all documents from that folder. A sync lists these documents
+//     before it writes, so that it can skip unchanged ones and notice rows that have moved to another file. Its risk is
+//     that it has seen only a part of the folder.
+//   - An upload's mark, _upload, names only a file, and isn't written before the first upload with sync=true, so rows
+//     are also found by their ids. An upload lists the rows after it has written, and compares their times, because a
+//     replay must not undo a later upload. It always sees the whole file. Its risk is that another owner has uploaded a
+//     file of the same name, which _upload_by shows.
 //
 // The package is importable only because two top-level folders need it. It must stay free of cgo.
 //

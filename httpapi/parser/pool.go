@@ -122,7 +122,7 @@ func (p *Pool) Split(ctx context.Context, text string, o importer.SplitOptions) 
 	return last.Snippets, err
 }
 
-// run runs one job when it is its turn, and returns the child's last message.
+// run waits for a free worker, runs one job, and returns the child's last message.
 func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) error) (message, error) {
 	owner := fair.OwnerOf(ctx)
 	if err := p.workers.Acquire(ctx, owner, 1); err != nil {
@@ -144,7 +144,7 @@ func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) erro
 	if more <= memory {
 		return last, err
 	}
-	// The second child finds the same items, so those that the caller has got are skipped.
+	// The second child yields the same items in the same order, so skip the items that the first child has delivered.
 	return p.runChild(ctx, j, data, more, func(item Item) error {
 		if delivered > 0 {
 			delivered--

@@ -38,7 +38,7 @@ const (
 
 // Identity, bootstrap and joining (package cluster).
 const (
-	// configuration.json.tmp is written, and its snapshot not begun.
+	// configuration.json.tmp has been written but not renamed. The snapshot with that configuration hasn't begun.
 	ConfigurationBeforeRename Name = "configuration.rename.before"
 	// identity.json.tmp is written. The old identity counts.
 	IdentityBeforeRename Name = "identity.rename.before"
@@ -137,11 +137,12 @@ const (
 	ChunksAssemble Name = "chunks.assemble"
 )
 
-// A change of a collection's model (package fsm). Nothing of the entry is written yet, so it is applied again.
+// A change of a collection's model (package fsm). At these points the log entry's write batch isn't committed yet, so
+// after a crash the entry is applied again.
 const (
-	// The waiting vectors serve in the write batch, and the old ones are retired.
+	// The write batch contains the switch: the new vectors serve, and the old ones are retired.
 	ModelSwitch Name = "model.switch"
-	// Some retired vectors are deleted in the write batch.
+	// The write batch contains the deletion of some retired vectors.
 	ModelRetire Name = "model.retire"
 )
 

@@ -13,9 +13,9 @@
 //	sum.go        the sums of the state checksum
 //	metadata.go   canonical JSON and merge patches
 //	selector.go   everything by which a query chooses documents: owners, ids, times and a filter
-//	filter.go     parsing a filter into nodes
+//	filter.go     parsing a filter into a tree of nodes
 //	match.go      the kinds of nodes, and whether one holds for a document
-//	shape.go      the operator $is, which only nodes use
+//	shape.go      the operator $is, which only servers use
 //	path.go       finding a field in canonical JSON
 //	value.go      comparing numbers, texts and times; LIKE patterns
 //	terms.go      the values of a document as the filter index in memory stores them
@@ -36,8 +36,8 @@
 //  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/internal/docindex.
 //  7. Describe it in deploy/manual/SEARCH.md.
 //
-// Nodes send filters to each other as JSON, and each parses them again. So an operator needs no format level, and a
-// node of an older release refuses it.
+// Servers send filters to each other as JSON, and each parses them again. So an operator needs no format level, and a
+// server of an older release refuses it.
 //
 // # A new field of a document
 //

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// fieldOrderPrefix is in front of the field's path in an Order by a field of the metadata.
+// fieldOrderPrefix begins an Order that sorts by a metadata field, as in "metadata.price".
 const fieldOrderPrefix = "metadata."
 
-// ByField returns the order by a field of the metadata, whose path is as in a filter.
+// ByField returns the Order that sorts by a metadata field. field is a path, written as in a filter.
 func ByField(field string, descending bool) Order {
 	if descending {
 		return Order("-" + fieldOrderPrefix + field)
@@ -35,7 +35,7 @@ type FieldOrder struct {
 	descending bool
 }
 
-// The classes of a place. Null, lists and objects count as no value.
+// The type classes, which are the first byte of a place (sort key). Null, lists and objects count as no value.
 const (
 	classNumber  = 1
 	classText    = 2
@@ -46,7 +46,8 @@ const (
 // maxSortedBytes is how much of a value is compared. It keeps a cursor short enough for a URL.
 const maxSortedBytes = 1024
 
-// MaxPlaceBytes bounds a place of a FieldOrder. Besides its digits, a large number has 12 bytes.
+// MaxPlaceBytes is the maximum length of a place (sort key) of a FieldOrder. The longest value is a large number, which
+// takes 12 bytes in addition to its digits.
 const MaxPlaceBytes = 12 + maxSortedBytes + MaxKeyBytes
 
 // FieldOrder returns the order as a FieldOrder, or nil if it is not by a field of the metadata.
@@ -59,7 +60,8 @@ func (o Order) FieldOrder() *FieldOrder {
 	return &FieldOrder{Field: field, path: newPath(field), descending: descending}
 }
 
-// AppendPlace appends the place of a document. If the path leads through a list to several values, the first counts.
+// AppendPlace appends a document's place (sort key) to dst. If the field's path leads through a list to several values,
+// the first value is used.
 func (o *FieldOrder) AppendPlace(dst []byte, d *Document) []byte {
 	var first []byte
 	o.path.each(d.Metadata, func(raw []byte) bool {
@@ -72,8 +74,8 @@ func (o *FieldOrder) AppendPlace(dst []byte, d *Document) []byte {
 // HasValue reports whether a document has a value to be sorted by.
 func (o *FieldOrder) HasValue(d *Document) bool { return o.AppendPlace(nil, d)[0] != classNoValue }
 
-// AppendTermPlace is AppendPlace for a caller that has a document's key and its terms of the field. ok is false if the
-// terms don't tell the value, so that the document must be read.
+// AppendTermPlace is like AppendPlace, but works from the document's key and the filter index's terms for the field. ok
+// is false if the terms don't determine the value. The caller must then read the document.
 func (o *FieldOrder) AppendTermPlace(dst, key []byte, terms []Term) (place []byte, ok bool) {
 	var v operand
 	switch {
@@ -104,7 +106,8 @@ func (o *FieldOrder) appendValue(dst []byte, v operand) []byte {
 	return dst
 }
 
-// appendSortedNumber appends the magnitude with a leading 1 bit, all inverted if the number is negative.
+// appendSortedNumber encodes a number so that the bytes sort in numeric order: a 1 bit and then the magnitude, with all
+// bits inverted if the number is negative.
 func appendSortedNumber(dst []byte, v operand) []byte {
 	start := len(dst)
 	dst = binary.BigEndian.AppendUint64(dst, math.Float64bits(v.float)|1<<63)
@@ -120,8 +123,8 @@ func appendSortedNumber(dst []byte, v operand) []byte {
 	return dst
 }
 
-// appendSortedText appends a text and a zero byte. UTF-8 has no byte 0xff, so adding 1 to each byte keeps their order
-// and leaves no other zero.
+// appendSortedText appends a text and a terminating zero byte. It adds 1 to each byte of the text, so that the
+// terminator is the only zero. That keeps the order and can't overflow, because UTF-8 has no byte 0xff.
 func appendSortedText(dst, text []byte) []byte {
 	for _, c := range text[:min(len(text), maxSortedBytes)] {
 		dst = append(dst, c+1)
@@ -129,12 +132,12 @@ func appendSortedText(dst, text []byte) []byte {
 	return append(dst, 0)
 }
 
-// latestSorted is the last time whose year has four digits. The end of 9999, which often stands for "never", is later
-// than that in zones west of UTC.
+// latestSorted is the last time with a four-digit year. Later times are clamped to it, so that they still sort last.
+// They do occur: the end of 9999 often stands for "never", and in a zone west of UTC it falls in the UTC year 10000.
 var latestSorted = time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC)
 
-// inUTC returns a time in UTC with a fixed width, and any other text as it is. Times then sort as instants, and a
-// plain date such as 2026-03-01 sorts before the times of its day.
+// inUTC rewrites a timestamp in UTC with a fixed width, and returns any other text unchanged. Timestamps then sort
+// chronologically, and a plain date such as 2026-03-01 sorts before the timestamps of that day.
 func inUTC(text []byte) []byte {
 	t, ok := parseTime(text)
 	if !ok {

@@ -114,7 +114,7 @@ type Lookup struct {
 	First, Last []byte
 	// Narrow, if not nil, finds the same documents by many smaller ranges.
 	Narrow *Lookup
-	// narrow makes Narrow.
+	// narrow builds the value for Narrow. addNarrow decides whether to call it.
 	narrow func() *Lookup
 }
 
@@ -128,10 +128,10 @@ func (f *Filter) Lookup() *Lookup {
 	return l
 }
 
-// maxNarrow bounds the times of a filter that get a Lookup.Narrow, each of which takes 50 KB.
+// maxNarrow limits how many timestamps in one filter get a Lookup.Narrow, because each Narrow takes 50 KB.
 const maxNarrow = 32
 
-// addNarrow sets Narrow in up to n lookups, and returns how many of n are left.
+// addNarrow sets Narrow in at most n lookups of the tree l. It returns n minus the number that it has set.
 func (l *Lookup) addNarrow(n int) int {
 	if l.narrow != nil && n > 0 {
 		l.Narrow = l.narrow()
@@ -304,7 +304,8 @@ func (v operand) lookup(p path) *Lookup {
 	return &Lookup{First: v.appendLowest(p.key()), Last: v.appendHighest(p.key()), narrow: narrow}
 }
 
-// lookupSpellings returns the documents with a time as it is written in each zone. The keys have its minutes.
+// lookupSpellings returns a lookup that finds the timestamp v in whichever time zone a document writes it. The lookup
+// has a key prefix for each spelling, which ends after the minutes.
 func (v operand) lookupSpellings(p path) *Lookup {
 	narrow := &Lookup{}
 	for zone := earliestZone; zone <= latestZone; zone += zoneStep {

@@ -48,7 +48,7 @@ type NextGeneration struct {
 
 // Add adds the counters of another shard.
 func (n *NextGeneration) Add(other NextGeneration) {
-	if n.Space == 0 { // this shard has joined, and doesn't know of the change yet
+	if n.Space == 0 { // n is from a new shard that doesn't know of the change yet
 		*n = other
 		return
 	}
@@ -87,11 +87,12 @@ func (c *Collection) Waiting() *Collection {
 // IsWaiting reports whether c is a result of Waiting.
 func (c *Collection) IsWaiting() bool { return c.Changing() && c.Space == c.Next.Space }
 
-// Missing returns how many snippets the switch waits for: they have a serving vector, and the new model hasn't had
-// their texts yet.
+// Missing returns how many snippets the switch is waiting for: they have a serving vector, and the new model has
+// neither embedded nor refused their texts. Snippets counted in Next.Late are excluded.
 func (c *Collection) Missing() uint64 { return c.Embedded - c.Next.Paired - c.Next.Lost - c.Next.Late }
 
-// NeedsConfirmation reports whether the switch would cost over 1 % of the vectors, and nobody has agreed to that.
+// NeedsConfirmation reports whether the switch must wait for a client's confirmation, because over 1 % of the embedded
+// snippets would lose their vectors.
 func (c *Collection) NeedsConfirmation() bool {
 	return !c.Next.Confirmed && 100*c.Next.Lost > c.Embedded
 }
@@ -106,23 +107,26 @@ func (c *Collection) Identify(dimension int, model string) (waiting, known bool)
 	}
 	isNew := namesModel(model, c.Next.Model)
 	isOld := namesModel(model, c.Model)
-	if c.Model == "" && c.Next.Model != "" { // clients have sent the old vectors, so any other name is their model's
+	// The old model's name isn't recorded, because clients supplied the old vectors. Assume that any name other than
+	// the new model's means the old model.
+	if c.Model == "" && c.Next.Model != "" {
 		isOld = model != "" && !isNew
 	}
 	return isNew || !isOld, isOld != isNew
 }
 
-// namesModel reports whether a client's name for a model means a recorded one. The result decides what a log entry
-// does, so it must never change.
+// namesModel reports whether the model name that a client sent refers to the recorded model. The rule must never
+// change, because every release must apply a log entry in the same way.
 func namesModel(name, recorded string) bool {
 	base := func(model string) string {
-		model, _, _ = strings.Cut(model, "@") // the fingerprints of a local model
+		model, _, _ = strings.Cut(model, "@") // drop the fingerprints that follow a local model's name
 		model = model[strings.LastIndex(model, "/")+1:]
 		return strings.TrimSuffix(model, ":latest")
 	}
 	return name != "" && recorded != "" && strings.EqualFold(base(name), base(recorded))
 }
 
-// CountsLag reports whether the counts of embedded snippets in documents and in the text index may be wrong for c.
-// These counts cover each snippet's first vector, which is the old one until the retired generation has been removed.
+// CountsLag reports whether the counts of embedded snippets in documents and in the text index may be wrong for c. A
+// snippet can store two vectors, and these counts cover only the first. That is the old model's vector until the
+// retired generation has been removed.
 func (c *Collection) CountsLag() bool { return c.Retiring() || c.IsWaiting() }

@@ -17,8 +17,9 @@ const (
 	groupBytes = 128
 )
 
-// Partition is one of 2^Bits hash partitions of a field's values: those whose hash begins with the bits of Number. The
-// zero Partition has all values. All shards must use the same hash.
+// Partition selects a share of a field's values. The values are split by hash into 2^Bits partitions, and a value is in
+// this one if the top Bits bits of its hash equal Number. The zero Partition has all values. All shards must use the
+// same hash.
 type Partition struct {
 	Bits   uint8
 	Number uint64
@@ -71,10 +72,12 @@ func (c *Count) Add(metadata []byte, field string) {
 	})
 }
 
-// GroupOf returns the group of a term, for a caller that counts terms instead of metadata: it increments Documents for
-// each document, and then calls Increment for the group of each term. The group is nil for a list, whose elements have
-// terms of their own, and for a value of another partition. ok is false if the term doesn't contain its value, so that
-// the document must be counted with Add.
+// GroupOf returns the group of a term. It is for callers that count from index terms instead of metadata. For each
+// document, such a caller increments Documents, and then calls Increment with the group of each of the document's
+// terms.
+//
+// The group is nil for a list, whose elements have terms of their own, and for a value in another partition. ok is
+// false if the term doesn't contain its value. The caller must then count the document with Add.
 func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
 	if t[1] == '[' && !t.element() {
 		return nil, true
@@ -107,7 +110,9 @@ func (c *Count) group(v operand) *Group {
 		}
 		g = &Group{Value: value}
 		c.groups[key] = g
-		c.bytes += groupBytes + 2*len(key) // not the value's length, which depends on the spelling that came first
+		// Count the key twice instead of the key and the value. The value's length depends on which spelling of it came
+		// first.
+		c.bytes += groupBytes + 2*len(key)
 	}
 	g.Value = min(g.Value, value)
 	return g

@@ -4,8 +4,8 @@ import "context"
 
 // Meter counts the memory of the rows that a read keeps. It is safe for concurrent use.
 type Meter interface {
-	// Charge adds some bytes, or returns an error with which the read must end. It never waits for another read, so the
-	// caller may hold permits and views.
+	// Charge adds bytes to the count. If it returns an error, the read must stop and return that error. Charge never
+	// waits for another read, so it is safe to call while holding permits and views.
 	Charge(ctx context.Context, bytes int) error
 }
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// No row stores a page. The importer names a file's format in the metadata, and begins its snippets with "# Page 9" or
-// "# Slide 3: Costs". So a page follows from the rows that a search reads anyway.
+// Page numbers aren't stored separately. The importer records a file's format in the metadata, and begins each snippet
+// with a heading such as "# Page 9" or "# Slide 3: Costs". So a search derives the page from data that it reads anyway.
 
 // The formats that have pages, as JSON.
 const (
@@ -18,7 +18,8 @@ const (
 // Place is where a snippet stands in its file. At most one of the numbers is set, and both count from 1.
 type Place struct{ Page, Slide int }
 
-// PlaceOf returns the place that a snippet's heading names, or zero. metadata is the document's, in canonical form.
+// PlaceOf returns the page or slide that a snippet's heading names, or the zero Place. metadata is the document's
+// metadata, in canonical form.
 func PlaceOf(metadata []byte, content string) Place {
 	if n := headingNumber(content, "# Page ", "\n"); n > 0 && hasFormat(metadata, formatPDF) {
 		return Place{Page: n}

@@ -16,7 +16,7 @@ type path struct {
 func newPath(key string) path {
 	p := path{whole: appendString(nil, key)}
 	if strings.Contains(key, ".") {
-		// A path that is deeper than metadata can be finds nothing, however its rest is split.
+		// Limit the number of parts. A path deeper than MaxMetadataDepth matches nothing, so its rest needn't be split.
 		for _, part := range strings.SplitN(key, ".", MaxMetadataDepth+2) {
 			p.parts = append(p.parts, appendString(nil, part))
 		}

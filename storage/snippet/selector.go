@@ -14,7 +14,7 @@ type Selector struct {
 	IDs              []string
 	Filter           *Filter
 	Created, Updated Period
-	// BySaved makes Updated bound Document.SavedMs.
+	// BySaved applies the period Updated to Document.SavedMs instead of Document.UpdatedMs.
 	BySaved bool
 	// Written chooses the documents that were created or renewed in a period.
 	Written Period

@@ -90,8 +90,9 @@ type Collection struct {
 	// StaleBelow is 0, unless the collection is being embedded again. Then snippets with lower
 	// numbers still have to lose their vectors.
 	StaleBelow uint64
-	// Generation and Space are those of the vectors that serve, as in NextGeneration. They are 0 until the model has
-	// been changed. Next and Retired are the other generation during such a change.
+	// Generation and Space identify the vectors that serve reads and searches (see NextGeneration). Both are 0 until
+	// the model has been changed. During a change, Next describes the new vectors before the switch, and Retired
+	// describes the vectors that are being removed.
 	Generation int64             `json:",omitzero"`
 	Space      uint32            `json:",omitzero"`
 	Next       NextGeneration    `json:",omitzero"`
@@ -163,9 +164,11 @@ type Document struct {
 	CreatedMs, UpdatedMs int64
 	// RenewedMs is when a put last replaced the text without giving a time of creation; 0: never.
 	RenewedMs int64 `json:",omitzero"`
-	// Backdated means that its last write doesn't count as a change, because it was a copy or an undo.
+	// Backdated means that the document's last write was a copy or an undo, so SavedMs reports an earlier time than
+	// that write.
 	Backdated bool `json:",omitzero"`
-	// OriginalSavedMs is, for a backdated document, when its original was last changed; 0: see WrittenMs.
+	// OriginalSavedMs is, for a backdated document, the time at which its original was last changed. 0 means the same
+	// time as WrittenMs.
 	OriginalSavedMs int64 `json:",omitzero"`
 	// ExpiresMs is the time at which the document expires, in Unix milliseconds; 0: never.
 	ExpiresMs int64
@@ -217,8 +220,9 @@ func (d *Document) WrittenMs() int64 {
 	return d.CreatedMs
 }
 
-// SavedMs is the time of the last change, except that a backdated document keeps that of its original, or
-// else that of its text.
+// SavedMs returns the time of the document's last change, which is usually UpdatedMs. For a backdated document, it is
+// the time at which the original was last changed or, if none is stored, at which the text was written. It is never
+// later than UpdatedMs.
 func (d *Document) SavedMs() int64 {
 	switch {
 	case !d.Backdated:
@@ -229,7 +233,7 @@ func (d *Document) SavedMs() int64 {
 	return min(d.WrittenMs(), d.UpdatedMs)
 }
 
-// ChangedMs returns the time of the last change for a query with or without ListQuery.BySaved.
+// ChangedMs returns SavedMs if bySaved is set (see ListQuery.BySaved), and otherwise UpdatedMs.
 func (d *Document) ChangedMs(bySaved bool) int64 {
 	if bySaved {
 		return d.SavedMs()
@@ -251,7 +255,8 @@ type Snippet struct {
 	ContentHash [32]byte
 	// Embedded is true if the snippet has a vector. Changing the content removes it.
 	Embedded bool
-	// Waiting means that the snippet has a vector of a generation that doesn't serve. No other field describes that.
+	// Waiting means that the snippet has a vector in a generation other than the serving one. The other fields describe
+	// only the serving vector.
 	Waiting bool `json:",omitzero"`
 	// ByEmbedder means that the collection's embedder made the vector, and not a client.
 	ByEmbedder bool
@@ -280,7 +285,8 @@ func HashContent(content string) [32]byte { return sha256.Sum256([]byte(content)
 // Order is the order of a listing.
 type Order string
 
-// The orders of a listing of documents; "-" is descending. ByField makes the others.
+// The orders in which documents can be listed. A leading "-" means descending. ByField builds the orders by a metadata
+// field.
 const (
 	ByID          Order = "id"
 	ByIDDesc      Order = "-id"
@@ -294,16 +300,17 @@ const (
 type ListQuery struct {
 	// Owner, when not zero, keeps the documents of that owner only.
 	Owner Owner
-	// Owners, if not empty, keeps the documents of these owners. It must be sorted by CompareOwners and without
-	// duplicates, and needs a zero Owner.
+	// Owners, if not empty, restricts the listing to these owners' documents. It must be sorted by CompareOwners and
+	// have no duplicates, and Owner must then be zero.
 	Owners []Owner `json:",omitempty"`
 	// Filter, when not nil, keeps documents by their metadata.
 	Filter *Filter
 	// UpdatedSince and UpdatedBefore keep documents whose last change was at
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
-	// BySaved takes Document.SavedMs for the time of the last change, in these bounds and in the order. An older
-	// release ignores it, which is right because its shard has no backdated documents. So cursors don't depend on it.
+	// BySaved uses Document.SavedMs instead of UpdatedMs, both for UpdatedSince and UpdatedBefore and for sorting. A
+	// node of an older release ignores BySaved. Its result is still right, because its shard has no backdated
+	// documents. For the sake of such nodes, cursors don't depend on BySaved.
 	BySaved bool `json:",omitempty"`
 	// CreatedSince and CreatedBefore bound the time of creation.
 	CreatedSince, CreatedBefore *int64 `json:",omitempty"`
@@ -317,10 +324,10 @@ type ListQuery struct {
 	// After begins a listing by id behind that document key, whether it exists or not. It
 	// is for a listing without a cursor.
 	After string
-	// IDs, if not empty, keeps the documents that have one of these ids. It must be sorted and without duplicates,
-	// and needs the order ByID and no Owner. It can be combined with Owners.
+	// IDs, if not empty, restricts the listing to documents with these ids. It must be sorted and have no duplicates.
+	// Order must then be ByID, and Owner must be zero, but Owners may be set.
 	IDs []string `json:",omitempty"`
-	// Partition is that of a count by a field (see Count). Listings ignore it.
+	// Partition restricts a count by a field to a share of the field's values (see Count). Listings ignore it.
 	Partition *Partition `json:",omitempty"`
 }
 

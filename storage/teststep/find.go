@@ -20,7 +20,8 @@ var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 // A Test is a test function, and the make target that runs it.
 type Test struct{ Name, Step string }
 
-// Find returns the tests of the package in a folder. Unless known is nil, any other step is an error.
+// Find returns the tests of the package in a folder. If known is not nil, a directive that names a step outside known
+// is an error.
 func Find(folder string, known []string) ([]Test, error) {
 	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))
 	if err != nil {
@@ -47,7 +48,7 @@ func Find(folder string, known []string) ([]Test, error) {
 	return tests, nil
 }
 
-// testsOfFile returns the tests with their names, and with the steps that their own directives name.
+// testsOfFile returns the tests in a file. Step is set only for the tests that have a directive of their own.
 func testsOfFile(name string, known []string) ([]Test, error) {
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, name, nil, parser.ParseComments|parser.SkipObjectResolution)

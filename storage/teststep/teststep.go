@@ -1,12 +1,13 @@
-// Package teststep is only for tests: it says when they run. It is in storage so that every package can import it.
+// Package teststep decides which make target runs each test. It is only for tests, and is in storage so that every
+// package can import it.
 //
-// Each test belongs to one step of the Makefile, such as test-shards. The directive //test:shards above its function
-// names it. A directive above TestMain applies to the package's tests that have none of their own. All other tests
-// belong to test-unit.
+// Each test belongs to one step of the Makefile. For example, the directive //test:shards above a test function puts
+// the test in test-shards. A directive above TestMain is the default for the package. All other tests belong to
+// test-unit.
 //
-// If a package's tests import this package, `go test` without -run skips all but those of test-unit and test-cluster.
-// The others take minutes, build programs or download something. The switch is a flag and not an environment variable,
-// because Go's test cache knows only the variables that are read after the tests have begun.
+// If a package's tests import this package, `go test` without -run runs only the tests of test-unit and test-cluster.
+// The other tests take minutes, build programs or download something. They are enabled by the -run flag rather than by
+// an environment variable, because Go's test cache ignores variables that are read before the tests begin.
 package teststep
 
 import (
@@ -18,10 +19,11 @@ import (
 	"strings"
 )
 
-// plainSteps are those that run without -run.
+// plainSteps are the steps whose tests `go test` runs if it has no -run flag.
 var plainSteps = []string{defaultStep, "test-cluster"}
 
-// This happens before package testing parses its flags, so neither a test nor TestMain needs to call anything.
+// init adds a -test.skip flag for the tests of the longer steps. It runs before package testing parses its flags, so
+// neither a test nor TestMain needs to call anything.
 func init() {
 	if !isPlainRun(os.Args) {
 		return
@@ -46,29 +48,29 @@ func init() {
 	os.Args = withSkip(os.Args, "^("+strings.Join(names, "|")+")$")
 }
 
-// isPlainRun reports whether the go command has started this test binary, without -run. It always passes
-// -test.paniconexit0, which a test that starts its own binary again doesn't.
+// isPlainRun reports whether `go test` has started this test binary without -run. It recognizes the go command by
+// -test.paniconexit0, which that command always passes. A test that starts its own binary again doesn't pass it.
 func isPlainRun(args []string) bool {
 	selects := func(arg string) bool { return strings.HasPrefix(arg, "-test.run=") }
 	return slices.Contains(args, "-test.paniconexit0") && !slices.ContainsFunc(args, selects)
 }
 
-// withSkip returns the arguments of a test binary that also skips what matches a pattern.
+// withSkip returns a test binary's arguments, changed so that the tests that match pattern are skipped too.
 func withSkip(args []string, pattern string) []string {
 	const skip = "-test.skip="
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if own, ok := strings.CutPrefix(arg, skip); ok {
-			// An empty alternative would match every test.
+			// Trim the "|" if the user's pattern is empty, because an empty alternative would match every test.
 			args[i] = strings.TrimSuffix(skip+pattern+"|"+own, "|")
 		}
 	}
-	return slices.Insert(args, 1, skip+pattern) // a later flag overrides this one
+	return slices.Insert(args, 1, skip+pattern) // the user's own flag, extended above, overrides this one
 }
 
-// PreventCaching keeps the result of the package's tests out of Go's test cache, which doesn't see the inputs of a
-// program that a test builds or runs. Call it in a test, or after m.Run. The go command caches a result together with
-// the test binary's log of the files that it opened, and caches nothing if that log is missing.
+// PreventCaching keeps the result of the package's tests out of Go's test cache. Use it if a test builds or runs
+// another program, whose inputs the cache can't see. Call it in a test, or after m.Run. It deletes the test binary's
+// log of opened files, without which the go command caches nothing.
 func PreventCaching() {
 	if file := flag.Lookup("test.testlogfile").Value.String(); file != "" {
 		_ = os.Remove(file)

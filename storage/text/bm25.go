@@ -387,8 +387,9 @@ func (s *search) term(c Clause) (term, error) {
 
 func byNumber(p Posting, number uint64) int { return cmp.Compare(p.Number, number) }
 
-// relativeDateWeight is the factor for the words of a date such as "yesterday". In a snippet that was written on
-// another day they mean another date, and they are rare enough to outweigh what the query asks about.
+// relativeDateWeight scales down the weight of query words such as "yesterday". In a snippet that was written on
+// another day, the same word means a different date. Such words are also rare, so at full weight they would outweigh
+// the query's topic.
 const relativeDateWeight = 1.0 / 16
 
 // weigh sets the weight of a term with the document frequency n.

@@ -26,7 +26,7 @@ type Delta struct {
 	slots []uint32
 	// snippets has an element for each number from First on. Numbers without a snippet have a zero element.
 	snippets   []snippet
-	added      []uint32 // the indexes of the other elements
+	added      []uint32 // the indexes in snippets that do hold a snippet
 	entries    int
 	signatures PhraseSignatures
 
@@ -35,7 +35,7 @@ type Delta struct {
 	title      []byte
 	titleTerms []uint32
 	seen       []uint32
-	// prefetched only keeps the compiler from removing the loads of prefetch.
+	// prefetched is never read. prefetch writes it so that the compiler can't optimize its memory loads away.
 	prefetched byte
 }
 
@@ -187,7 +187,8 @@ type keyedToken struct {
 	plain bool
 }
 
-// cutTokens fills a group with the first tokens of Tokens.b.
+// cutTokens decodes up to prefetchGroup tokens from b, which is encoded like Tokens.b, into group. It returns these
+// tokens and the rest of b.
 func cutTokens(b []byte, group *[prefetchGroup]keyedToken) (tokens []keyedToken, rest []byte) {
 	n := 0
 	for ; n < len(group) && len(b) > padding; n++ {
@@ -198,8 +199,9 @@ func cutTokens(b []byte, group *[prefetchGroup]keyedToken) (tokens []keyedToken,
 	return group[:n], b
 }
 
-// prefetch loads the slots of some tokens, and then their terms (group prefetching). A lookup misses the CPU's caches
-// twice in a row. No branch here depends on what is loaded, so the misses of all tokens overlap.
+// prefetch pulls the tokens' hash table slots, and then their terms, into the CPU cache (group prefetching). Otherwise
+// each lookup would wait for two cache misses in a row. No branch here depends on a loaded value, so the CPU overlaps
+// the misses of all tokens.
 func (d *Delta) prefetch(tokens []keyedToken) {
 	if len(d.terms) == 0 {
 		return

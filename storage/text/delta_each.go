@@ -44,14 +44,15 @@ func (d *Delta) sortedTerms() []abbreviatedTerm {
 	return list
 }
 
-// grouper groups the posting lists of a delta by owner. It sorts the snippets by owner once, so that a posting list
-// only has to be sorted by their ranks. These are distinct, so that is a bitmap sort.
+// grouper groups the posting lists of a delta by owner. It sorts all snippets by owner once, and calls a snippet's
+// position in that order its rank. Each posting list then only has to be sorted by rank. Ranks are distinct, so a
+// bitmap sort does that: set a bit for each rank, and read the bits in order.
 type grouper struct {
-	first  uint64   // Delta.First
+	first  uint64   // a copy of Delta.First
 	ranks  []uint32 // parallel to Delta.snippets
 	ranked []rankedSnippet
-	// marked has a bit for each rank, and summary one for each word of marked that isn't 0, so that a short list
-	// needn't scan them all. Both are empty between calls.
+	// marked has a bit for each rank. summary has a bit for each word of marked, which is set if that word isn't 0, so
+	// that sorting a short list needn't scan all of marked. Both are all zero between calls.
 	marked, summary []uint64
 	postings        []Posting
 	groups          []Group
@@ -59,7 +60,7 @@ type grouper struct {
 
 type rankedSnippet struct {
 	snippet
-	entry // its count is that of the term that is being grouped
+	entry // entry.count is how often the current term occurs in the snippet
 }
 
 func (d *Delta) newGrouper() *grouper {
@@ -91,7 +92,7 @@ func (g *grouper) group(entries []entry) []Group {
 	}
 	groups := g.groups[:0]
 	var owner uint32
-	var from, to int // the owner's postings so far
+	var from, to int // g.postings[from:to] are the current owner's postings so far
 	for i, words := range g.summary {
 		for ; words != 0; words &= words - 1 {
 			word := 64*i + bits.TrailingZeros64(words)

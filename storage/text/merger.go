@@ -6,7 +6,7 @@ import (
 
 // Merger joins the chunks that a term has in several segments. It reuses its memory from term to term.
 type Merger struct {
-	// groups are those of the added chunks. Their postings are parts of decoded, in order.
+	// groups holds the groups of the chunks added so far. Their postings are consecutive subslices of decoded.
 	groups  []Group
 	decoded []Posting
 	// The rest is scratch space for Take.
@@ -15,7 +15,8 @@ type Merger struct {
 	copied []Posting
 }
 
-// Add decodes a chunk. The postings of each owner must follow those that it has in the earlier chunks.
+// Add decodes a chunk and adds its postings. Add chunks in order: for each owner, the chunk's snippet numbers must be
+// higher than those in the earlier chunks.
 func (m *Merger) Add(chunk []byte) error {
 	return EachOwner(chunk, func(owner uint32, body []byte) error {
 		decoded, err := decodePostings(body, m.decoded)
@@ -31,7 +32,8 @@ func (m *Merger) Add(chunk []byte) error {
 	})
 }
 
-// moveGroups points the groups to a copy of their postings, so that the outgrown array can be freed.
+// moveGroups is called when m.decoded has been reallocated. It points the groups into the new array, postings, so that
+// the old array can be freed.
 func (m *Merger) moveGroups(postings []Posting) {
 	for i := range m.groups {
 		n := len(m.groups[i].Postings)
@@ -40,16 +42,18 @@ func (m *Merger) moveGroups(postings []Posting) {
 	}
 }
 
-// Take returns one group for each owner, sorted, and empties the merger. They are valid until the next call of Add.
+// Take returns one group for each owner, sorted by owner, and empties the merger. The groups are valid until the next
+// call of Add.
 func (m *Merger) Take() []Group {
 	groups := m.groups
 	postings := len(m.decoded)
 	m.groups = m.groups[:0]
 	m.decoded = m.decoded[:0]
-	if ownersAscend(groups) { // as in a single chunk
+	if ownersAscend(groups) { // nothing to merge, for example if there was only one chunk
 		return groups
 	}
-	// With the index in the lower half of the key, the sort is stable.
+	// Each sort key has the owner in its upper half and the group's index in its lower half, which makes the sort
+	// stable.
 	m.order = m.order[:0]
 	for i := range groups {
 		m.order = append(m.order, uint64(groups[i].Owner)<<32|uint64(i))

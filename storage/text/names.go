@@ -26,8 +26,8 @@ func (names Names) converted() language.Names {
 	return converted
 }
 
-// NamesIn returns the capitalized words of a query. There are none if the collection's analyzer is for a language other
-// than English, because that may capitalize all nouns, or inflect its names.
+// NamesIn returns the capitalized words of a query. It returns none if the collection's analyzer is for a language
+// other than English, because such a language may capitalize all nouns or inflect names.
 func NamesIn(analyzer, query string) (names Names) {
 	if analyzer != englishName && stemmers[analyzer] != nil {
 		return nil
@@ -41,17 +41,20 @@ func NamesIn(analyzer, query string) (names Names) {
 // MixedUpIn reports whether a text lacks one of the names, and has another name that is one edit away from it.
 func (names Names) MixedUpIn(s string) bool { return names.converted().MixedUpIn(s) }
 
-// MayBeMixedUpIn is like MixedUpIn, but also true if the text's word may be either another name or another form.
+// MayBeMixedUpIn is like MixedUpIn, but is also true if it is unclear whether the similar word is a different name or
+// an inflected form of the query's name.
 func (names Names) MayBeMixedUpIn(s string) bool { return names.converted().MayBeMixedUpIn(s) }
 
-// SharesOnlyName reports whether a text has a name of a query, and none of the words that say what the query asks about
-// that name.
+// SharesOnlyName reports whether the text s contains a name from the query, but none of the words that say what the
+// query asks about that name. An example is "Lucia has two cats" for "When is Lucia's birthday?"
 func SharesOnlyName(query, s string) bool { return language.SharesOnlyName(query, s) }
 
-// MayShareOnlyName is like SharesOnlyName, but also true if a title could supply the name.
+// MayShareOnlyName is like SharesOnlyName, but is also true if s lacks even the name, which the document's title might
+// contain.
 func MayShareOnlyName(query, s string) bool { return language.MayShareOnlyName(query, s) }
 
-// markNames marks the clauses of the query's names. It is for analyzers that expand a word to its other forms.
+// markNames sets Clause.Name for the words of the query that are names. It does so only for analyzers without a
+// stemmer, which expand a query's words to their other forms.
 func (p *parser) markNames(query string) {
 	if p.analyzer.stem != nil {
 		return
@@ -66,7 +69,7 @@ func (p *parser) markNames(query string) {
 // maxNameTexts is how many snippets are read to see whether a word occurs in lower case.
 const maxNameTexts = 16
 
-// isName reports whether some snippets and their titles have a term only with a capital letter.
+// isName reports whether a term never occurs in lower case in the snippets with the given numbers, or in their titles.
 func (s *search) isName(term string, numbers []uint64) (bool, error) {
 	for _, number := range numbers {
 		for _, read := range []func(uint64) (string, error){s.Text, s.Title} {
@@ -85,8 +88,8 @@ func (s *search) isName(term string, numbers []uint64) (bool, error) {
 	return true, nil
 }
 
-// hasInLowerCase reports whether a text has a term as a word without a capital letter. A part of an address, a path or
-// an identifier doesn't count, because names are in lower case there too.
+// hasInLowerCase reports whether a term occurs in s as a word in lower case. An occurrence inside an address, a path or
+// an identifier doesn't count, because even names are written in lower case there.
 func (a *Analyzer) hasInLowerCase(s, term string) (found bool) {
 	a.Each(s, func(w Token) {
 		if found { // Each can't be stopped
@@ -105,7 +108,8 @@ func (a *Analyzer) hasInLowerCase(s, term string) (found bool) {
 	return found
 }
 
-// capitalize returns a folded word with a capital letter, if that is folded to the same letter again.
+// capitalize returns a case-folded word with its first letter in upper case. It leaves the word unchanged if lowering
+// that capital wouldn't give the original letter back.
 func capitalize(word string) string {
 	first, size := utf8.DecodeRuneInString(word)
 	if upper := unicode.ToUpper(first); unicode.ToLower(upper) == first {

@@ -17,7 +17,7 @@ func TestAnAnalyzerForAnotherLanguageFindsNoNames(t *testing.T) {
 	}
 }
 
-// Package lexicon reads the list without an analyzer.
+// Package lexicon parses the list of stop words without an analyzer, so its result could differ from the analyzer's.
 func TestTheLexiconHasTheStopWordsOfTheStandardAnalyzer(t *testing.T) {
 	words := slices.Collect(maps.Keys(stopWords()[Standard]))
 	for _, list := range lexicon.StopWordLists() {

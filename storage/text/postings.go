@@ -56,7 +56,8 @@ func EncodeChunks(groups []Group, fn func(Chunk)) {
 	for _, g := range groups {
 		for rest := g.Postings; len(rest) > 0; {
 			room := chunkBytes - len(value)
-			// The length of the postings is known only afterwards. It nearly always takes one byte.
+			// Reserve one byte for the length of the postings, which is known only once they are encoded. One byte is
+			// nearly always enough.
 			value = append(binary.AppendUvarint(value, uint64(g.Owner)), 0)
 			start := len(value)
 			var before uint64

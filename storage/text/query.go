@@ -47,7 +47,7 @@ type Clause struct {
 	Name bool
 	// InDate means that the term is a word of a date (Query.MarkDate).
 	InDate bool
-	// inRelativeDate means that this date is one such as "yesterday", which has less weight.
+	// inRelativeDate means that the term is part of a relative date, such as "yesterday", and so gets less weight.
 	inRelativeDate bool
 	// Times is how often the clause occurs in the query. Its score is multiplied by that.
 	Times int

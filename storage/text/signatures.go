@@ -69,7 +69,7 @@ func (s *PhraseSignatures) End() uint64 { return s.First + uint64(len(s.ends)) }
 // Has reports whether a number is in the range that s covers.
 func (s *PhraseSignatures) Has(number uint64) bool { return number >= s.First && number < s.End() }
 
-// Length returns the number of a text's plain tokens, or 0 if s doesn't have the text.
+// Length returns the number of Plain tokens in the snippet with the given number, or 0 if s doesn't have that snippet.
 func (s *PhraseSignatures) Length(number uint64) int {
 	if !s.Has(number) {
 		return 0

@@ -85,7 +85,8 @@ func (s *OwnerSpan) AddSkips() error {
 		if !ok {
 			return errPostings
 		}
-		// An owner may continue from the previous chunk. A skip to that offset would miss its first postings.
+		// Add a skip entry only where a new owner begins. An owner's postings may continue from the previous chunk, and
+		// skipping to the continuation would miss the earlier postings.
 		if since >= skipInterval && owner != previous {
 			skips = append(skips, skip{owner, uint32(len(s.Chunks) - len(rest))})
 			since = 0

@@ -10,7 +10,8 @@ import (
 // changes it, while others read.
 type Tombstones struct {
 	pages atomic.Pointer[[]atomic.Pointer[tombstonePage]]
-	// newest is the highest position of any tombstone. A copy shares pages with its original, and so it shares this too.
+	// newest is the highest log position of any tombstone. It is a pointer because a copy made by Without shares pages
+	// with its original, and so must share this value too.
 	newest *atomic.Uint64
 }
 
@@ -32,7 +33,7 @@ func NewTombstones() *Tombstones {
 
 // Mark records that a snippet was deleted at a position, which must not be 0.
 func (r *Tombstones) Mark(number, position uint64) {
-	r.newest.Store(max(r.newest.Load(), position)) // before a reader can see the bit
+	r.newest.Store(max(r.newest.Load(), position)) // update newest before a reader can see the tombstone's bit
 	r.page(number).mark(number%tombstonePageLen, position)
 }
 
@@ -116,14 +117,16 @@ func (r *Tombstones) countAmong(base uint64, snippets *blockBitmap, position uin
 
 // countAmongSparse is countAmong for the postings of a block that has no bitmap.
 func (r *Tombstones) countAmongSparse(base uint64, postings []packed, position uint64) (n int) {
-	// Adding up the bits spares a mispredicted branch and a cache miss for each deleted snippet.
+	// First count all tombstones, whatever their positions. Summing the bits avoids a mispredicted branch and a cache
+	// miss for each deleted snippet.
 	for _, p := range postings {
 		if page := r.existingPage(base + uint64(p.at)); page != nil {
 			at := p.at % tombstonePageLen
 			n += int(page.bits[at/64].Load() >> (at % 64) & 1)
 		}
 	}
-	if n == 0 || r.newest.Load() <= position { // loaded after the bits, so it covers them
+	// newest is loaded after the bits, so no tombstone that was counted is newer than it.
+	if n == 0 || r.newest.Load() <= position {
 		return n
 	}
 	// Some of these snippets may have been deleted after the position.
@@ -136,8 +139,9 @@ func (r *Tombstones) countAmongSparse(base uint64, postings []packed, position u
 	return n
 }
 
-// Without returns a copy without the tombstones in [from, to) that exist at a position. r keeps them. The two
-// share their other pages, so a later Mark of the copy may show in r, and only one of them may be changed at a time.
+// Without returns a copy of r that lacks the tombstones for the numbers in [from, to) that were set at or before
+// position. r is unchanged. The copy shares its unaffected pages with r, so a later Mark on the copy may show in r, and
+// the two must not be changed concurrently.
 func (r *Tombstones) Without(from, to, position uint64) *Tombstones {
 	old := *r.pages.Load()
 	pages := make([]atomic.Pointer[tombstonePage], len(old))
@@ -189,5 +193,6 @@ func (r *Tombstones) Count(from, to uint64) (n uint64) {
 	return n
 }
 
-// bitsBelow returns the mask of the numbers below a limit, in the word of a bitmap that begins with the number first.
+// bitsBelow returns a mask for the bitmap word whose bit 0 stands for the number first. The mask selects the numbers
+// below limit.
 func bitsBelow(limit, first uint64) uint64 { return 1<<(max(limit, first)-first) - 1 }

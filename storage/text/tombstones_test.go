@@ -23,7 +23,8 @@ func TestTombstonesAreCountedInAnyRange(t *testing.T) {
 	}
 }
 
-// A search keeps its set of tombstones while a merge installs a copy, which then gets the deletions.
+// A running search keeps using the old set of tombstones after a merge has installed a copy. Later deletions are marked
+// in the copy, and must not change what the search counts.
 func TestLaterDeletionsDontChangeADocumentFrequency(t *testing.T) {
 	for name, step := range map[string]uint64{"dense": 2, "sparse": 100} {
 		var postings []Posting

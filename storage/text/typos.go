@@ -13,9 +13,10 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// Typos are corrected by rewriting the query: a word that the searched snippets don't have in any form is replaced by
-// the most frequent of their words that is one edit away. An edit inserts, deletes or replaces a letter, or transposes
-// two adjacent letters (a Damerau-Levenshtein distance of 1). For names the rules are stricter: see names.go.
+// Typos are corrected by rewriting the query. If the searched snippets contain no form of a query word, it is replaced
+// by the most frequent word in those snippets that is one edit away. An edit inserts, deletes or replaces a letter, or
+// transposes two adjacent letters (a Damerau-Levenshtein distance of 1). For names the rules are stricter: see
+// names.go.
 
 const (
 	// minTypoLetters is the length of the shortest correction. Nearly every shorter word is one edit away from an
@@ -316,7 +317,7 @@ func (s *search) findCandidates(u *UnknownWord) error {
 		return err
 	}
 	word := s.Analyzer.fold(u.Word)
-	if lexicon.WordLength(word) == 0 { // folding has split it, or left nothing
+	if lexicon.WordLength(word) == 0 { // normalization has split the word, or left nothing of it
 		return nil
 	}
 	if s.Analyzer.stem != nil {

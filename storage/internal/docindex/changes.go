@@ -20,11 +20,11 @@ type documentChange struct {
 	same bool
 	// snippets is the number of snippetChanges that come before this change.
 	snippets int
-	// growth is what the change adds to the weight of the collection. It may be negative.
+	// growth is how much the change adds to the collection's estimated index size (see weight). It may be negative.
 	growth int64
 }
 
-// weight is a rough measure of what a document takes in an index. It is 0 for nil.
+// weight roughly estimates how many bytes a document takes in an index. It is 0 for nil.
 func weight(d *snippet.Document) int64 {
 	if d == nil {
 		return 0

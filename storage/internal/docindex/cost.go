@@ -3,22 +3,25 @@ package docindex
 // The cost model that chooses between the two ways to evaluate a condition (evaluate.go). Its unit is the time to read
 // one posting or one sort key, both of which are read in sequence.
 const (
-	// rowCost is for testing one leaf on one row, which misses the CPU cache.
+	// rowCost is the cost of testing one comparison (a leaf of the condition) on one row, which misses the CPU cache.
 	rowCost = 32
-	// valueCost is for a term whose value a scan must look at, and rangeCost for one that its sort key decides.
+	// valueCost is the cost of scanning a term whose value must be read. rangeCost is the cost if the term's sort key
+	// is enough to decide.
 	valueCost = 16
 	rangeCost = 8
 )
 
-// rangeSamples is how many sort keys estimate the share of a field's terms that are in a range.
+// rangeSamples is how many sort keys are sampled to estimate what fraction of a field's terms is in a range.
 const rangeSamples = 64
 
-// cheaperByRow reports whether testing a predicate on so many rows costs less than evaluating it term at a time.
+// cheaperByRow reports whether testing a predicate on each of the given number of rows is cheaper than evaluating it
+// term at a time, through the posting lists.
 func (s *Snapshot) cheaperByRow(p *predicate, rows int) bool {
-	if rows*rowCost < int(s.rows) { // a term may have a posting for each row of the snapshot
+	if rows*rowCost < int(s.rows) { // cheaper than reading one posting list, which may list every row
 		return true
 	}
-	// Most of the rows have most of the values, however many each has. A scan looks at each value only once.
+	// More than half of the rows probably contain most of the distinct values, however many values a row has. A scan of
+	// the terms is cheaper then, because it looks at each value only once.
 	if 2*rows > int(s.rows) {
 		return false
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A condition is evaluated in one of two ways, whichever reads less. Term at a time: a leaf finds the terms that it
-// accepts and sets the bits of their posting lists, and the bitmaps are combined. Document at a time: each remaining
-// row is tested through the forward index. The second way makes a filter within an owner cost as much as that owner
-// has documents, whatever the size of the collection. cost.go chooses the way.
+// A condition is evaluated in one of two ways, and cost.go chooses the one that reads less. Term at a time: each
+// comparison (leaf) finds the terms that it accepts and turns their posting lists into a bitmap, and the bitmaps are
+// combined. Document at a time: each remaining row is tested through the forward index. With the second way, the cost
+// of filtering one owner's documents depends on their number, not on the size of the collection.
 
 // checkEvery is the number of rows or terms after which an evaluation checks its context.
 const checkEvery = 1024

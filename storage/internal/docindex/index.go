@@ -65,7 +65,7 @@ type columns struct {
 // term is a distinct value of a field.
 type term struct {
 	sortKey float64
-	// extent has the offset of the value in columns.values above lengthBits, and its length below.
+	// extent locates the value in columns.values. Its low lengthBits bits are the length, and the rest is the offset.
 	extent uint64
 	field  uint32
 	scale  snippet.Scale

@@ -80,7 +80,7 @@ func (w *Indexes) Free() {
 	}
 }
 
-// SetLimit changes Options.LimitBytes, and evicts the indexes that exceed it.
+// SetLimit changes Options.LimitBytes, and evicts indexes until the rest fit the new limit.
 func (w *Indexes) SetLimit(bytes int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

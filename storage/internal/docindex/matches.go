@@ -267,7 +267,7 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 			g, seen := groups[t]
 			if !seen {
 				g, known = count.GroupOf(s.value(t))
-				if g != nil { // the terms of other partitions would make the map unbounded
+				if g != nil { // don't cache the terms of other partitions, or the map would have no bound
 					groups[t] = g
 				}
 			}

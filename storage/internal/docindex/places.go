@@ -6,9 +6,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// EachPlace calls fn with the id of each document and its place in an order. The place is nil if the document must be
-// read, because it is undecided or the index doesn't contain its value. Both slices are valid during the call. The
-// error is that of fn or of ctx.
+// EachPlace calls fn with each document's id and its place, which is its sort key in the given order. The place is nil
+// if the caller must read the document, because the index can't decide whether it matches or lacks the field's value.
+// Both slices are valid only during the call. EachPlace fails only if fn fails or ctx ends.
 func (m *Matches) EachPlace(ctx context.Context, order *snippet.FieldOrder, fn func(id, place []byte) error) error {
 	s := m.s
 	name, indexed := snippet.TermField(order.Field)

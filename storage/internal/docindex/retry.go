@@ -2,17 +2,19 @@ package docindex
 
 import "time"
 
-// This file decides when a load is tried again after the index didn't fit. Each attempt reads the collection's
-// documents, so time alone is no reason: there must be more room, or less to index.
+// This file decides when to retry loading an index that didn't fit into memory. Each attempt reads the collection's
+// documents, which is too costly to repeat on a timer. So a load is retried only once more memory is available or the
+// collection has shrunk.
 
-// shrinkShare says by how much a collection must shrink for another attempt: by a sixteenth of what the last one read.
+// shrinkShare sets how much a collection must shrink before a load is retried: by 1/16 of the weight that the failed
+// load had read.
 const shrinkShare = 16
 
-// shortfall is what a load has found out before it ran out of memory. The zero value prevents no load.
+// shortfall records how far a load got before it ran out of memory. With the zero value, a new load is allowed.
 type shortfall struct {
 	// indexBytes is the size that the unfinished index had reached.
 	indexBytes int64
-	// excessWeight is the weight of documents (see weight) that the collection must still lose. Commits update it.
+	// excessWeight is how much the collection must still shrink (see weight) before a retry. Commits update it.
 	excessWeight int64
 }
 
@@ -24,11 +26,12 @@ func (w *Indexes) mayLoad(c *collection, now time.Time) bool {
 	if c.shortfall.excessWeight <= 0 || w.roomFor(c, now) >= c.shortfall.indexBytes {
 		return true
 	}
-	c.retry = now.Add(idleAfter) // roomFor looks at all collections, which is too slow for each query
+	// Don't check again for a while: roomFor looks at all collections, which is too slow to do for each query.
+	c.retry = now.Add(idleAfter)
 	return false
 }
 
-// roomFor returns the memory that a load could get, by evicting the idle indexes and the one that it replaces.
+// roomFor returns how much memory a new index for c could use if all idle indexes and c's current index were evicted.
 func (w *Indexes) roomFor(c *collection, now time.Time) int64 {
 	room := w.o.LimitBytes
 	for _, other := range w.collections {
@@ -39,7 +42,8 @@ func (w *Indexes) roomFor(c *collection, now time.Time) int64 {
 	return min(room, maxIndexBytes)
 }
 
-// noteGrowth tells the collections whose indexes didn't fit how a commit changes their weight. The caller holds w.mu.
+// noteGrowth applies a commit's changes to the excessWeight of each collection whose index didn't fit. The caller holds
+// w.mu.
 func (w *Indexes) noteGrowth(changes *Changes) {
 	for i := range changes.documents {
 		change := &changes.documents[i]

@@ -143,7 +143,8 @@ func (g generator) change(t *testing.T, db *database) {
 	}
 }
 
-// A snapshot finds, lists and counts what a scan of its state does, also after later commits and new loads.
+// A snapshot finds, lists and counts the same documents as a full scan of the state at which it was taken, even after
+// later commits and reloads of the index.
 //
 //test:long
 func TestSnapshotsEqualAScan(t *testing.T) {
@@ -288,7 +289,8 @@ func TestOnlyOpaqueValuesAreUndecided(t *testing.T) {
 	}
 }
 
-// A condition is tested on the remaining rows if its scan would read far more values than these have.
+// A condition is tested row by row if scanning the field's terms would read far more values than the remaining rows
+// contain.
 func TestAScanIsNoLargerThanTheRemainingRows(t *testing.T) {
 	const documents, owners = 1000, 10
 	db := newDatabase(t, math.MaxInt64)

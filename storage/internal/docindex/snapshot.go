@@ -28,7 +28,8 @@ func (x *index) snapshot(at uint64) *Snapshot {
 	return s
 }
 
-// BySaved returns the snapshot for a selector with BySaved: its time of the last change is Document.SavedMs.
+// BySaved returns a copy of the snapshot that uses Document.SavedMs instead of UpdatedMs as the time of the last
+// change. Use it for a selector that sets BySaved.
 func (s *Snapshot) BySaved() *Snapshot {
 	other := *s
 	other.updated = s.saved

@@ -2,9 +2,10 @@ package docindex
 
 import "slices"
 
-// span is a run of consecutive snippet numbers: the first number above countBits, and their count below. The zero span
-// is empty. The snippets of most documents are one span. For the others, columns.snippets has a span with the count
-// listed, whose first number is an index into columns.spanLists.
+// span is a run of consecutive snippet numbers. Its low countBits bits are the count, and the other 48 bits are the
+// first number. The zero span is empty. Most documents need only one span. For a document that needs several,
+// columns.snippets holds a marker instead: its count is the constant listed, and its first number is an index into
+// columns.spanLists.
 //
 // 48 bits last for 89 years at 100,000 new snippets a second.
 type span uint64

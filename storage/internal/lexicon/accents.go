@@ -11,8 +11,8 @@ import (
 // undecomposable maps Latin letters that have no Unicode decomposition to their base letters.
 var undecomposable = strings.NewReplacer("ł", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "æ", "ae", "þ", "th")
 
-// BaseLetters removes the accents from the Latin letters of a word, which must be in lower case. Text indexes have such
-// words, so a change needs a new text.Version.
+// BaseLetters removes the accents from the Latin letters of a word, which must be in lower case. Text indexes store its
+// results, so changing it requires a new text.Version.
 func BaseLetters(word string) string {
 	if !strings.ContainsFunc(word, mayBeAccent) {
 		return word

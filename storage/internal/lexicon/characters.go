@@ -16,8 +16,8 @@ const (
 	Letter
 	// Ideograph is a Chinese or Japanese character.
 	Ideograph
-	// Paired is a character that is indexed in bigrams: one of another script without spaces between words, or of
-	// Korean, which has spaces but attaches particles to its words.
+	// Paired is a character that is indexed in bigrams. That applies to the other scripts without spaces between words,
+	// such as Thai, and to Korean, which has spaces but attaches particles to its words.
 	Paired
 	// Joiner belongs to the preceding character: a combining mark, or an invisible format character.
 	Joiner
@@ -67,10 +67,10 @@ func findClass(r rune) Class {
 		return Letter
 	case !unicode.IsLetter(r) && !unicode.IsNumber(r):
 		return Separator
-	case r < 0xE00: // Thai is the first script without spaces, so this saves the lookups below
+	case r < 0xE00: // no script without spaces comes before Thai (U+0E00), so skip the lookups below
 		return Letter
 	case r == 0x30FC || r == 0xFF70 || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana):
-		return Ideograph // also the sign for a long vowel, which belongs to two scripts
+		return Ideograph // includes the long vowel sign ー, which Hiragana and Katakana share
 	case unicode.In(r, pairedScripts...):
 		return Paired
 	}

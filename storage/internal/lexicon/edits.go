@@ -14,7 +14,9 @@ func OneEditApart(a string, b []byte) bool {
 	case a[sizeX:] == string(b[sizeY:]), a[sizeX:] == string(b), a == string(b[sizeY:]):
 		return true // x is replaced by y, x is deleted, or y is inserted
 	case len(a) != len(b) || len(a) < sizeX+sizeY || a[sizeX+sizeY:] != string(b[sizeX+sizeY:]):
-		return false // only a transposition is left, which keeps the length and all that follows the two letters
+		// The only remaining edit is a swap of two letters, which would leave the length and the rest of the word
+		// unchanged.
+		return false
 	}
 	secondX, _ := utf8.DecodeRuneInString(a[sizeX:])
 	secondY, _ := utf8.DecodeRune(b[sizeY:])

@@ -22,7 +22,8 @@ func Fold(s string, lowerTurkish *cases.Caser) string {
 	}
 	s = norm.NFKC.String(foldCase.String(s)) // case folding doesn't preserve the normal form
 	s = strings.Map(simplifyRune, s)
-	if !turkish { // the Turkish stemmer needs the ı, so there text.Analyzer.stemmed replaces it afterwards
+	// The Turkish stemmer needs the dotless ı. For Turkish, text.Analyzer.stemmed replaces it after stemming.
+	if !turkish {
 		s = string(WithoutDotless([]byte(s)))
 	}
 	return equivalentLetters.Replace(s)
@@ -40,7 +41,7 @@ func WithoutDotless(word []byte) []byte {
 
 // visible is a mapping for strings.Map that drops invisible characters.
 func visible(r rune) rune {
-	if r == 0xAD { // the soft hyphen, the only one below U+0300
+	if r == 0xAD { // the soft hyphen, the only invisible character to drop below U+0300
 		return -1
 	}
 	if r < 0x300 {

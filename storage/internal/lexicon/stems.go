@@ -11,11 +11,11 @@ import (
 	"github.com/blevesearch/snowballstem/english"
 )
 
-// recentStems is a direct-mapped cache of StemHash, by the hash of the word. The vocabularies of owners have mostly the
-// same words, and so do queries. A stem depends on the word alone, so an entry is never stale.
+// recentStems is a direct-mapped cache of StemHash, indexed by the hash of the word. It pays because different owners
+// and queries mostly use the same words. A stem depends on the word alone, so an entry is never stale.
 //
-// It takes no lock, like a chess program's transposition table (Hyatt and Mann): check is the word's hash XOR stem, so
-// the halves of two different entries don't pass for one.
+// The cache takes no lock, like a chess program's transposition table (Hyatt and Mann). check is the word's hash XOR
+// stem, so a reader that gets check and stem from two different writes sees a cache miss.
 var recentStems [1 << 15]struct{ check, stem atomic.Uint64 }
 
 var seed = maphash.MakeSeed()
@@ -33,9 +33,9 @@ func StemHash(word string) uint64 {
 	return stem
 }
 
-// computeStemHash implements StemHash, by Snowball's English stemmer and a list of irregular forms. A word with other
-// letters than a to z isn't English, and is its own stem. A stop word is no form of any other word: "owned" must not
-// find "own".
+// computeStemHash implements StemHash with Snowball's English stemmer and a list of irregular forms. A word with
+// letters other than a to z isn't English, and is its own stem. A stop word never shares its stem with another word:
+// "owned" must not find "own".
 func computeStemHash(word string) uint64 {
 	if IsEnglishStopWord(word) {
 		return ^maphash.String(seed, word)

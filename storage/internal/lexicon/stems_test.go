@@ -15,7 +15,7 @@ func TestCachedStemsAreThoseOfTheStemmer(t *testing.T) {
 				word += ending
 				want := computeStemHash(word)
 				missed := StemHash(word)
-				cached := StemHash(word) // unless the other goroutine has overwritten it
+				cached := StemHash(word) // comes from the cache, unless the other goroutine has overwritten the entry
 				if missed != want || cached != want {
 					t.Errorf("%s has the stem of another word", word)
 					return

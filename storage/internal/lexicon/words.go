@@ -10,10 +10,10 @@ import (
 // Unspaced reports whether a character belongs to a script in which a word needn't end at a space. Korean has spaces,
 // but attaches particles to its words.
 func Unspaced(r rune) bool {
-	if r < 0xE00 { // Thai is the first of these scripts
+	if r < 0xE00 { // none of these scripts comes before Thai (U+0E00)
 		return false
 	}
-	// The sign for a long vowel belongs to neither of the two Japanese scripts that use it.
+	// Unicode assigns the long vowel sign ー to neither Hiragana nor Katakana, although both use it.
 	return r == 'ー' || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul,
 		unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
 }
@@ -66,13 +66,14 @@ func IsCapitalized(word string) bool {
 	return unicode.IsUpper(first)
 }
 
-// MaxWordLetters is the length of the longest word in a vocabulary. Longer terms are encoded values.
+// MaxWordLetters is the length of the longest word in a vocabulary. Longer terms are assumed to be encoded data, not
+// words.
 const MaxWordLetters = 40
 
-// WordLength returns the number of letters of a term that belongs in a vocabulary, and otherwise 0. Such a term has no
-// digits or symbols, and is in a script with spaces between words.
+// WordLength returns the number of letters in a term, or 0 if the term doesn't belong in a vocabulary. A term belongs
+// there if it has no digits or symbols, and is in a script with spaces between words.
 //
-// The text index stores lists of these terms, so a change of the rule needs a new text.Version.
+// The text index stores lists of these terms, so changing the rule requires a new text.Version.
 func WordLength(term string) (letters int) {
 	for _, r := range term {
 		if r < 'a' || r > 'z' {
@@ -90,10 +91,12 @@ func WordLength(term string) (letters int) {
 	return letters
 }
 
-// minOrdinaryLetters is the length of the shortest word that may be a typo, or that a heading would capitalize.
+// minOrdinaryLetters is the minimum length of an ordinary word. Shorter words are never treated as typos, and a heading
+// in title case may leave them in lower case.
 const minOrdinaryLetters = 4
 
-// IsOrdinaryWord reports whether s has enough letters and nothing else, and no capital letter but the first.
+// IsOrdinaryWord reports whether s consists only of letters, has at least minOrdinaryLetters of them, and has no
+// capital letter after the first position.
 func IsOrdinaryWord(s string) bool {
 	_, first := utf8.DecodeRuneInString(s)
 	if len(s) < minOrdinaryLetters || strings.ContainsFunc(s[first:], unicode.IsUpper) {

@@ -98,7 +98,8 @@ func New(limitBytes int64) (*Cache, error) {
 	return c, nil
 }
 
-// SetLimit changes the limit, up to that of New. A change empties the cache, and returns its memory to the system.
+// SetLimit changes the memory limit, which can't exceed the limit given to New. Changing it empties the cache, and
+// returns the cache's memory to the system.
 func (c *Cache) SetLimit(limitBytes int64) {
 	for i := range c.shards {
 		c.shards[i].resize(int(limitBytes) / len(c.shards))
@@ -116,11 +117,13 @@ func (s *shard) resize(shardBytes int) {
 	s.log = s.log[:logBytes]
 	s.end = uint64(logBytes)
 	for i := range s.buckets {
-		clear(s.buckets[i].positions[:]) // changed stays, because older views still must not add their rows
+		// Keep bucket.changed, which must still stop older views from adding outdated rows.
+		clear(s.buckets[i].positions[:])
 	}
 }
 
-// logBytesOf returns the whole pages that the buckets leave of a shard's memory, but at least one.
+// logBytesOf returns the size of a shard's log: the shard's memory minus its buckets, rounded down to whole pages, but
+// at least one page.
 func logBytesOf(shardBytes, buckets int) int {
 	return max((shardBytes-buckets*bucketBytes)/os.Getpagesize(), 1) * os.Getpagesize()
 }

@@ -55,7 +55,7 @@ type cleaner struct {
 
 // ancestry says what an element is inside of.
 type ancestry struct {
-	article             bool // the page's own text, where a footer is not a menu
+	article             bool // inside the page's main text, where a footer is content and not a menu
 	heading, code, ruby bool
 	dataTable           bool // a table with a header
 	hidden, struck      bool
@@ -472,8 +472,8 @@ func isBox(e *styledElement) bool {
 	return strings.HasSuffix(container, "flex") || container == "grid"
 }
 
-// isNoteMark reports whether a link is the mark of a note, wherever it stands. Its style may be in another file, so a
-// number that links to an anchor and directly follows a word is one, too.
+// isNoteMark reports whether a link is a footnote's marker, even if it isn't in superscript. The CSS that raises a
+// marker may be in another file, so a number also counts if it links to an anchor and directly follows a word.
 func (c *cleaner) isNoteMark(node *html.Node) bool {
 	if hasRole(node, "noteref") {
 		return true

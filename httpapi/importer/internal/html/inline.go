@@ -173,7 +173,7 @@ func hasRole(node *html.Node, role string) bool {
 	return strings.Contains(attribute(node, "epub:type"), role) || attribute(node, "role") == "doc-"+role
 }
 
-// isNoteLink reports whether an element is a link to an anchor in a page, as the mark of a note is.
+// isNoteLink reports whether an element is a link with a #fragment, as a footnote's marker is.
 func isNoteLink(node *html.Node) bool {
 	return isElement(node, "a") && strings.Contains(attribute(node, "href"), "#")
 }

@@ -389,8 +389,8 @@ func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 	return text
 }
 
-// showScientific writes 1.23E+04. With several digits before the point, as in ##0.0E+0, the exponent is a multiple of
-// their number.
+// showScientific formats a number like 1.23E+04. If the format has several digits before the point, the exponent is a
+// multiple of their count: ##0.0E+0 gives multiples of 3.
 func showScientific(mantissa []formatToken, e string, exponent []formatToken, n float64) string {
 	before, after := atPoint(mantissa)
 	step := max(placeholders(before), 1)

@@ -240,7 +240,7 @@ func (s *Sheet) repeatMerged(row *Row) {
 	}
 }
 
-// insertCheckBoxes writes the check boxes that lie on a row before the texts of their cells.
+// insertCheckBoxes prepends each check box in a row to the text of the cell on which the box lies.
 func (s *Sheet) insertCheckBoxes(row *Row) {
 	texts := map[int][]string{}
 	for _, box := range s.boxes[row.Number] {

@@ -10,7 +10,8 @@ import (
 	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
-// FuzzParts changes one part of an Office or EPUB file. Changes of the archive itself would only fail its checksums.
+// FuzzParts mutates one file inside an Office or EPUB archive. Mutating the zip archive itself would only produce
+// checksum errors.
 func FuzzParts(f *testing.F) {
 	files := [][]string{WordParts(wordBody), ExcelParts(recordSheet, otherSheet), slideParts, bookParts,
 		NumberedParts(wordMarkup + wordClauses + wordMerged), deckParts(slideShapes), drawnWorkbook()}

@@ -157,7 +157,8 @@ func (s *slide) paragraphs(e *element, look shapeLook) (blocks []officeBlock) {
 	return blocks
 }
 
-// table returns a table. The file has a cell for each position in the grid, also for those that another cell covers.
+// table converts a slide's table. PowerPoint stores a cell for every position in the grid, even where a merged cell
+// covers that position.
 func (s *slide) table(e *element) []officeBlock {
 	var rows [][]string
 	for _, tr := range e.all("tr") {

@@ -28,7 +28,7 @@ func ExcelParts(sheets ...string) []string {
 		Relationships(append(links, "sharedStrings", "strings.xml", "styles", "styles.xml")...))
 }
 
-// SheetRow returns a row of cells. Those that aren't XML are texts.
+// SheetRow returns the XML of a row. Each argument is either a cell's XML or a plain text, which becomes a text cell.
 func SheetRow(cells ...string) string {
 	for i, cell := range cells {
 		if !strings.HasPrefix(cell, "<") {
@@ -38,7 +38,7 @@ func SheetRow(cells ...string) string {
 	return "<row>" + strings.Join(cells, "") + "</row>"
 }
 
-// SheetOf returns the rows of a table with "," between its cells as those of a sheet.
+// SheetOf converts a comma-separated table to the XML rows of a sheet.
 func SheetOf(table string) (rows string) {
 	for line := range strings.Lines(table) {
 		rows += SheetRow(strings.Split(strings.TrimSuffix(line, "\n"), ",")...)

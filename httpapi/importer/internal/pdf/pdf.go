@@ -29,7 +29,8 @@ const (
 	maxPDF = 1 << 30
 )
 
-// missingPoppler says how to get poppler on the system with the given root directory.
+// missingPoppler returns an error that tells the user how to install poppler. It inspects root, the system's root
+// directory, to choose the advice.
 func missingPoppler(root fs.FS) error {
 	// A Linux without a shell is a minimal container image, which has no package manager either.
 	if _, err := fs.Stat(root, "bin/sh"); err != nil && runtime.GOOS == "linux" {

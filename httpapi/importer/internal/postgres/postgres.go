@@ -1,5 +1,5 @@
-// Package postgres parses the text forms in which PostgreSQL and pgvector write values. It accepts little more than
-// they write, because the importer tells such values from ordinary text by whether they parse.
+// Package postgres parses the text forms in which PostgreSQL and pgvector write values. The parsers are strict on
+// purpose: the importer distinguishes such values from ordinary text by whether they parse.
 package postgres
 
 import (
@@ -34,8 +34,8 @@ func Vector(text string, maxDimension int) []float32 {
 	return vector
 }
 
-// Array parses an array such as {a,"b c",NULL}. The text doesn't tell the type of the elements, so element converts
-// each one that isn't NULL.
+// Array parses an array such as {a,"b c",NULL}. The text doesn't show the type of the elements, so the caller's
+// function element converts every element other than NULL.
 func Array(text string, element func(string) any) (list []any, ok bool) {
 	p := arrayParser{rest: text, element: element}
 	list, ok = p.list(1)
@@ -108,8 +108,9 @@ var copyEscapes = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\r`, "\r", `\t`, "
 // Unescape undoes the escapes that the text format of COPY adds to a line of JSON.
 func Unescape(line []byte) []byte { return []byte(copyEscapes.Replace(string(line))) }
 
-// IsEscapedJSON reports whether lines of JSON have passed through the text format of COPY, which doubles backslashes:
-// one is valid only after Unescape, and no valid one has a single backslash.
+// IsEscapedJSON reports whether lines of JSON were written in the text format of COPY, which doubles backslashes. It is
+// true if at least one line is valid JSON only after Unescape, and no line contradicts that. A line that is valid as it
+// stands contradicts it if it has an undoubled backslash, or if Unescape makes it invalid.
 func IsEscapedJSON(lines []byte) (escaped bool) {
 	for line := range bytes.Lines(lines) {
 		if !bytes.Contains(line, []byte(`\`)) {
@@ -127,8 +128,8 @@ func IsEscapedJSON(lines []byte) (escaped bool) {
 	return escaped
 }
 
-// MayBeEscapedJSON reports whether lines of JSON seem to have escaped line breaks or tabs, and no single backslash.
-// A path such as C:\new looks the same.
+// MayBeEscapedJSON reports whether lines of JSON contain \\n or \\t, and all their backslashes are doubled. That
+// suggests the text format of COPY but doesn't prove it, because ordinary JSON writes the path C:\new in the same way.
 func MayBeEscapedJSON(lines []byte) bool {
 	hasEscapes := bytes.Contains(lines, []byte(`\\n`)) || bytes.Contains(lines, []byte(`\\t`))
 	return hasEscapes && hasOnlyDoubledBackslashes(lines)
