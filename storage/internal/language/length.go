@@ -7,13 +7,15 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// ShortTurnWords is the length of the longest turn that isn't long. People rarely write more in one message.
+// ShortTurnWords is the number of words above which a turn counts as long. People rarely write more in one message.
 const ShortTurnWords = 100
 
-// LongTurn returns the number of words of a snippet that looks like one long turn, and otherwise 0. sure means that its
-// label shows a conversation. If it doesn't, IsConversation decides.
+// LongTurn returns a snippet's number of words if it looks like a single turn of more than ShortTurnWords words, and
+// otherwise 0. sure is true if the label, such as "Assistant", proves that the snippet is part of a conversation.
+// Otherwise the caller must check the neighbouring snippets with IsConversation.
 func LongTurn(content []byte) (words int, sure bool) {
-	// Most snippets are ruled out without a copy. A word and its space take at least two bytes.
+	// These quick tests rule out most snippets before content is copied to a string. A word and its space take at least
+	// two bytes.
 	if len(content) <= 2*ShortTurnWords || !speaker.MayHaveLabel(content) {
 		return 0, false
 	}
@@ -28,13 +30,16 @@ func LongTurn(content []byte) (words int, sure bool) {
 	return words, turn.HasChatRole()
 }
 
-// IsConversation reports whether consecutive snippets are the turns of a conversation, and not entries with keywords.
+// IsConversation reports whether consecutive snippets are the turns of a conversation, rather than labelled entries as
+// in a glossary.
 func IsConversation(snippets []string) bool { return speaker.IsConversation(snippets) }
 
 // countWords counts the runs of characters between white space. In a script without spaces, two characters are a word.
 func countWords(text []byte) int {
 	var spaced, unspaced int
-	previous := 0 // 1 within a word. Integers avoid a branch that the CPU would mispredict at every word.
+	// previous is 1 if the previous character was part of a word. Integers instead of booleans avoid a branch that the
+	// CPU would mispredict at every word.
+	previous := 0
 	for i := 0; i < len(text); i++ {
 		inWord := 0
 		if text[i] > ' ' {

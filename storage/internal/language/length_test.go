@@ -14,7 +14,7 @@ func TestLongTurn(t *testing.T) {
 		"Assistant: …\nWeight: 5 kg\n    user: root": 206,
 		"Assistant: … Try open AI: yes":              205,
 		"助手：" + strings.Repeat("自行车", 100):           152,
-		// These are short, or no turns.
+		// These are short, or aren't turns.
 		"Assistant:" + strings.Repeat("  word", 99): 0,
 		"…":         0,
 		"Note: …":   0,

@@ -10,14 +10,16 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// Question is what a query says besides its words.
+// Question is the analysis of a query: the speakers and dates that it names, and its subject.
 type Question struct {
 	// Speakers are the speakers that the query names. Preferred is the one who has probably said the answer, or "".
 	Speakers  []string
 	Preferred string
-	// WithoutNames is the query without Speakers. It is "" if there are none, or if it asks only about them.
+	// WithoutNames is the query with the names of Speakers removed. It is "" if the query names no speaker, or if only
+	// stop words would remain, as in "Who is Ana?"
 	WithoutNames string
-	// AboutEvent means that the query asks what happened to Preferred, and not how things are.
+	// AboutEvent means that the query asks about a past event ("What did Ana buy?") rather than a current state. It is
+	// set only if Preferred is.
 	AboutEvent bool
 
 	query     string
@@ -39,15 +41,16 @@ func Parse(query string, counts map[string]int, snippets int64) Question {
 		q.inEnglish = langid.IsEnglish(query)
 		q.subject = subjectOf(q.rest, "")
 	}
-	if len(q.Speakers) > 0 && lexicon.HasContentWord(q.rest) { // unlike "Who is Ana?"
+	if len(q.Speakers) > 0 && lexicon.HasContentWord(q.rest) { // "Who is Ana?" has no content word left
 		q.WithoutNames = q.rest
 	}
 	return q
 }
 
-// asksAboutEvent reports whether a question is in the English past tense. A fact says how things are, and a turn tells
-// what happened. Vectors hardly show that: "What did Ana buy?" is as near to "Ana owns a red Fiat" as to
-// "Ana: I bought a guitar".
+// asksAboutEvent reports whether a question is in the English past tense, judging by the word "did". A turn is more
+// likely to answer such a question than a stored fact, because facts describe the present and turns tell what happened.
+// Vectors hardly capture the difference: "What did Ana buy?" is as near to "Ana owns a red Fiat" as to "Ana: I bought a
+// guitar".
 func asksAboutEvent(question string) bool {
 	for _, word := range speaker.Words(question) {
 		if strings.EqualFold(word, "did") {
@@ -60,12 +63,12 @@ func asksAboutEvent(question string) bool {
 // Dates are the days, months or years of a query.
 type Dates struct {
 	list []dates.Date
-	// relativeWords are the words of the dates if they count back from today, and otherwise "".
+	// relativeWords holds the query's words for relative dates, such as "yesterday". It is "" for calendar dates.
 	relativeWords string
 }
 
-// DatesIn returns the dates that a query gives as the time of what it asks for. If it names none, those that are
-// relative to nowMs count, unless that is 0.
+// DatesIn returns the dates with which a query says when something happened. If the query has no calendar date, DatesIn
+// looks for relative dates such as "yesterday", counted back from nowMs. If nowMs is 0, relative dates are ignored.
 func DatesIn(query string, nowMs int64) (d Dates) {
 	d.list = dates.When(query)
 	if d.IsEmpty() && nowMs != 0 {
@@ -80,20 +83,23 @@ func (d Dates) IsEmpty() bool { return len(d.list) == 0 }
 // AreRelative reports whether the dates count back from today, as "yesterday" does.
 func (d Dates) AreRelative() bool { return d.relativeWords != "" }
 
-// IsRelativeDate is Dates.AreRelative for the words that UseDates has returned.
+// IsRelativeDate reports whether words, which is a result of UseDates, names a relative date such as "yesterday".
 func IsRelativeDate(words string) bool {
 	list, _ := dates.Past(words, time.Time{})
 	return len(list) > 0
 }
 
-// LacksYear reports whether Span has to choose the year. The last date decides the years of those before it.
+// LacksYear reports whether Span has to guess the year. Only the last date matters, because Span derives the missing
+// years of earlier dates from it.
 func (d Dates) LacksYear() bool { return !d.IsEmpty() && d.list[len(d.list)-1].Year == 0 }
 
-// Span returns the period that covers the dates, in UTC. A date without a year is its last occurrence up to latest.
+// Span returns the period that covers the dates, in UTC. A date without a year means its most recent occurrence that
+// doesn't begin after the time latest.
 func (d Dates) Span(latest time.Time) (from, to time.Time) { return dates.Span(d.list, latest) }
 
-// UseDates makes TraitsOf look for the result of DatesIn, and returns the words of these dates in the query. Parse
-// doesn't do that, because the times of the searched documents decide whether the dates apply.
+// UseDates makes TraitsOf look for the dates d, which come from DatesIn. It returns the query's words for these dates.
+// It is separate from Parse because the caller first decides, from the times of the searched documents, whether the
+// dates apply.
 func (q *Question) UseDates(d Dates) (words string) {
 	words = d.relativeWords
 	if !d.AreRelative() {

@@ -12,7 +12,8 @@ import (
 // subject has the words that say what a query is about: all but stop words, speakers and dates.
 type subject []string
 
-// stemRunes is how much of two words must be equal. Truncation is crude stemming, but needs no analyzer.
+// stemRunes is how many leading characters two words must share to count as the same word. Truncation is crude
+// stemming, but needs no analyzer.
 const stemRunes = 4
 
 func stem(word string) string {
@@ -26,7 +27,8 @@ func stem(word string) string {
 	return word
 }
 
-// subjectOf returns the subject of a query without its speakers, given the words of its dates.
+// subjectOf returns the subject of a query from which the speakers' names have been removed. It leaves out dateWords,
+// the words of the query's dates.
 func subjectOf(query, dateWords string) (s subject) {
 	for word := range speaker.Tokens(query) {
 		if len(word) > 1 && lexicon.HasContentWord(word) && !strings.Contains(dateWords, word) {
@@ -46,8 +48,9 @@ func (s subject) wordsIn(content string) (n int) {
 	return n
 }
 
-// statementIn returns the traits Statement and ToSpeaker of somebody else's turn, given the preferred speaker's name.
-// The first sentence with most of the subject's words decides. inEnglish means that the query is English.
+// statementIn decides which of the traits Statement and ToSpeaker a turn has. name is the preferred speaker, and the
+// turn is by somebody else. It examines the sentence that has the most words of the subject, or the first such sentence
+// in a tie. inEnglish means that the query is English.
 func (s subject) statementIn(turn speaker.Turn, name string, inEnglish bool) Traits {
 	var best string
 	mostWords := -1
@@ -63,16 +66,17 @@ func (s subject) statementIn(turn speaker.Turn, name string, inEnglish bool) Tra
 		}
 	}
 	switch {
-	case asks: // the turn asks about the subject, and doesn't tell
+	case asks: // the turn asks about the subject instead of stating something
 		return 0
 	case speaker.Concerns(best, name):
 		return Statement | ToSpeaker
-	case turn.HasRole(): // an assistant says "I" too, but is rarely the subject
+	case turn.HasRole(): // an assistant says "I" too, but rarely talks about itself
 		return Statement
-	case speaker.HasFirstPerson(turn.Said): // whoever says "I" without addressing the speaker talks about themselves
+	case speaker.HasFirstPerson(turn.Said): // the turn is about its own author, not about the preferred speaker
 		return 0
 	case inEnglish || langid.IsEnglish(turn.Said):
-		// In other languages, a turn without "I" shows nothing, and people mostly do talk about themselves.
+		// An English turn without "I" is probably not about its author. In other languages the first person isn't
+		// detected, so assume that people talk about themselves, as they mostly do.
 		return Statement
 	}
 	return 0

@@ -8,10 +8,11 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/language/internal/speaker"
 )
 
-// Traits say how a snippet relates to a Question. Shards exchange their values, which therefore can't change.
+// Traits is a bit set that says how a snippet relates to a Question. Shards send these bits to each other, so their
+// values must never change.
 type Traits uint8
 
-// rank.Traits describes these traits, and uses the eighth bit itself.
+// These traits are documented at rank.Traits. The eighth bit is reserved for package rank.
 const (
 	BySpeaker Traits = 1 << iota
 	ByOther
@@ -25,11 +26,12 @@ const (
 // IsTurn reports whether the snippet is, or may be, a turn of a conversation.
 func (t Traits) IsTurn() bool { return t&(BySpeaker|ByOther|Labelled) != 0 }
 
-// TraitsOf returns the traits of a snippet, except for those of StatementOf.
+// TraitsOf returns the traits of a snippet, except Statement and ToSpeaker, which StatementOf computes.
 func (q *Question) TraitsOf(title, content string) (traits Traits) {
 	if dates.AnyIn(content, q.dates) || dates.AnyIn(title, q.dates) {
 		traits = AboutDate
-		// A query without a subject asks about the date itself.
+		// OnlyDate marks a snippet that has the date but nothing of the subject. It doesn't apply if the query has no
+		// subject, because such a query asks about the date itself.
 		if len(q.subject) > 0 && q.subject.wordsIn(content)+q.subject.wordsIn(title) == 0 {
 			traits |= OnlyDate
 		}
@@ -54,7 +56,8 @@ func (q *Question) TraitsOf(title, content string) (traits Traits) {
 	return traits
 }
 
-// StatementOf returns the traits Statement and ToSpeaker of a snippet that the preferred speaker didn't say.
+// StatementOf returns which of the traits Statement and ToSpeaker a snippet has. It is for snippets that aren't turns
+// of the preferred speaker.
 func (q *Question) StatementOf(content string) Traits {
 	if q.TraitsOf("", content).IsTurn() {
 		turn, _ := speaker.Cut(content)
@@ -69,9 +72,10 @@ func (q *Question) StatementOf(content string) Traits {
 // Labels caches, for one search, which labels are speakers. The zero value is ready to use.
 type Labels struct{ speaks map[string]bool }
 
-// IsSpeaker reports whether a snippet with the trait Labelled is a turn, judging by the other snippets with its label.
-// In English, a turn's pronouns have shown that already. In other languages, a turn that is a document of its own would
-// pass for a note. snippets is the number of snippets among which docFreq counts.
+// IsSpeaker reports whether the label of a snippet with the trait Labelled names a speaker, judging by the other
+// snippets with that label. It is always false for English, where TraitsOf has already recognized turns by their
+// pronouns. In other languages, a turn that is stored as a document of its own would be mistaken for a note without
+// this check. snippets is the total number of snippets that docFreq covers.
 func (l *Labels) IsSpeaker(query, content string, snippets int64, docFreq DocFreq) (bool, error) {
 	turn, _ := speaker.Cut(content)
 	if turn.IsQA() || langid.IsEnglish(query) || langid.IsEnglish(turn.Said) {

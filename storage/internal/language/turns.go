@@ -11,7 +11,8 @@ func IsTurn(content string) bool {
 	return ok
 }
 
-// TurnTerms returns the extra index terms of a snippet, or nil if it is no turn. A change needs a new text.Version.
+// TurnTerms returns the extra index terms of a snippet, or nil if it isn't a turn. Changing these terms requires a new
+// text.Version.
 func TurnTerms(content string) []string { return speaker.Terms(content) }
 
 // DocFreq returns how many snippets have an index term.
@@ -22,10 +23,12 @@ func CountTurns(query string, docFreq DocFreq) (map[string]int, error) {
 	return speaker.Count(query, docFreq)
 }
 
-// Passages calls more with consecutive snippets around some of those that have a term, until it returns false.
+// Passages picks some snippets that contain a term, and calls its callback with the consecutive snippets around each,
+// until the callback returns false.
 type Passages = speaker.Passages
 
-// CountExchanges adds to the counts of CountTurns how often the labels that a query names alternate with others.
+// CountExchanges counts how often each label that the query may name alternates with other labels. It adds the results
+// to counts, which comes from CountTurns.
 func CountExchanges(query string, counts map[string]int, passages Passages) error {
 	return speaker.CountExchanges(query, counts, passages)
 }

@@ -5,12 +5,12 @@
 //	parse.go         words, and the choice among overlapping dates
 //	english.go       English and ISO dates
 //	named.go         the dates of other languages that name their months
-//	numbered.go      those of Chinese, Japanese and Korean, which number them
+//	numbered.go      Chinese, Japanese and Korean dates, whose months are numbered
 //	digits.go        dates in digits alone
-//	ranges.go        two days that share their month
+//	ranges.go        ranges within a month: "March 3–5"
 //	past.go          English dates that count back from today: "yesterday", "last week"
-//	relative.go      the words for another year, which rule out a date without a year
-//	unreadable.go    years that are written but can't be read, which rule it out too
+//	relative.go      ignoring a date without a year if the query has a phrase such as "last year"
+//	unreadable.go    ignoring a date whose year is written but can't be parsed
 //	languages.go     reads months.txt, which the command in generate makes from CLDR
 //	prepositions.go  the words that show a month to be a time and not a name, which CLDR doesn't have
 package dates
@@ -31,10 +31,10 @@ type Date struct {
 	Day   int
 }
 
-// The years that a number may stand for.
+// Only a number from firstYear to lastYear is read as a year.
 const firstYear, lastYear = 1900, 2199
 
-// number returns the value of a word of digits if it is within bounds, and otherwise 0.
+// number parses a word of digits. It returns 0 if the word isn't a number from least to most.
 func number(word string, least, most int) int {
 	if word == "" || word[0] < '0' || word[0] > '9' {
 		return 0
@@ -47,7 +47,7 @@ func number(word string, least, most int) int {
 
 func year(word string) int { return number(word, firstYear, lastYear) }
 
-// exists reports whether the month has the day in some year, or in the given one.
+// exists reports whether the date is in the calendar, unlike 31 April. Without a year, 29 February exists.
 func (d Date) exists() bool {
 	if d.Year == 0 {
 		d.Year = 2000 // a leap year
@@ -59,7 +59,8 @@ func (d Date) start() time.Time {
 	return time.Date(d.Year, max(d.Month, time.January), max(d.Day, 1), 0, 0, 0, 0, time.UTC)
 }
 
-// When returns the dates that a query gives as the time of what it asks for.
+// When returns the dates with which a query says when something happened, as in "What did I buy in May?" It ignores a
+// date that is only the topic ("the plan for May") or an open-ended bound ("since May").
 func When(query string) (list []Date) {
 	for _, f := range when(query) {
 		list = append(list, f.Date)
@@ -104,7 +105,8 @@ func (f found) opensRange(next found) bool {
 	return isBetween || isFromUntil || f.adjoins(next)
 }
 
-// continues reports whether a date is listed with an earlier one that counts.
+// continues reports whether f continues a list or range after the accepted date earlier, as July does in "in May and
+// July".
 func (f found) continues(earlier found) bool {
 	return f.follows(and) || f.follows(until) || earlier.adjoins(f)
 }
@@ -114,11 +116,14 @@ func (f found) saysWhen() bool {
 	switch {
 	case f.numbered:
 		return !f.isBound
-	case f.lastDay != 0 && f.followsStartOfRange(): // "od" is also "since"
+	// A range of days. This case comes before notWhen, because a word such as the Polish "od" means both "from" and
+	// "since".
+	case f.lastDay != 0 && f.followsStartOfRange():
 		return true
 	case f.follows(notWhen):
 		return false
-	case f.Day == 0 && f.follows(beside): // people tell of what happened shortly before or after a day
+	// "Before May" doesn't mean May. But "before 5 May" does count, because it usually means a time close to that day.
+	case f.Day == 0 && f.follows(beside):
 		return false
 	case f.Year != 0 && f.Month != 0:
 		return true
@@ -130,8 +135,9 @@ func (f found) saysWhen() bool {
 	return f.follows(inYear) // a year alone may be any number
 }
 
-// Span returns the time from the earliest of some dates to the end of the latest, in UTC. A date without a year is
-// taken as its most recent occurrence: the last date must begin by latest, and each other one before the next one ends.
+// Span returns the period from the start of the earliest date in list to the end of the latest, in UTC. A date without
+// a year gets the most recent year that fits: the last date in list must not begin after the time latest, and every
+// other date must begin before its successor in list ends.
 func Span(list []Date, latest time.Time) (from, to time.Time) {
 	for i, d := range slices.Backward(list) {
 		if d.Year == 0 {
@@ -161,8 +167,8 @@ func (d Date) end() time.Time {
 	return d.start().AddDate(1, 0, 0)
 }
 
-// AnyIn reports whether a text names one of some dates, or a day or a month within it. The text may leave out the year
-// of a month.
+// AnyIn reports whether a text mentions one of the dates in list, or a day or month within one. The text may leave out
+// the year: "5 May" matches May 2023.
 func AnyIn(text string, list []Date) bool {
 	if !anyMayBeIn(text, list) {
 		return false
@@ -180,7 +186,8 @@ func AnyIn(text string, list []Date) bool {
 	return false
 }
 
-// anyMayBeIn calls mayBeIn once for consecutive days of a month, such as those of "last week", since it ignores days.
+// anyMayBeIn reports whether mayBeIn is true for any date in list. mayBeIn ignores the day, so it is called only once
+// for consecutive dates in the same month, such as the days of "last week".
 func anyMayBeIn(text string, list []Date) bool {
 	for i, d := range list {
 		repeatsMonth := i > 0 && d.Month != 0 && d.Month == list[i-1].Month
@@ -191,7 +198,7 @@ func anyMayBeIn(text string, list []Date) bool {
 	return false
 }
 
-// mayBeIn is much quicker than parsing, and rules out most texts.
+// mayBeIn is a quick test of whether a text may mention d. It rules out most texts without parsing them.
 func (d Date) mayBeIn(text string) bool {
 	if d.Month == 0 {
 		return strings.Contains(text, strconv.Itoa(d.Year))
@@ -215,7 +222,8 @@ func (f found) within(d Date) bool {
 	if f.Month != d.Month || otherDay || otherYear {
 		return false
 	}
-	// A month alone may be a verb or a name.
+	// A date with a number is accepted as it is. A month's name alone may be a verb or a person ("May"), so it needs a
+	// preposition.
 	if f.Date != (Date{Month: f.Month}) || f.numbered {
 		return true
 	}

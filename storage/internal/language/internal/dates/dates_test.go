@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// period returns the first day that a query of 10 June 2026 names, and the day after the last.
+// period returns the period that a query names if it is asked on 10 June 2026: the first day, and the day after the
+// last.
 func period(query string) string {
 	list := When(query)
 	if len(list) == 0 {
@@ -94,7 +95,7 @@ func TestWhenInOtherLanguages(t *testing.T) {
 			"万一月底没钱", "上一月的预算", "3/5 月曜日の会議", "3/5 월요일 회의", "Gdzie mieszka Marta?", "Wo wohnt August?",
 			// Ambiguous or impossible.
 			"am 03/04", "le 03/04/2023", "am 03.04.2023", "listopad 2023", "am 31. April 2023", "2月30日", "13月",
-			// The subject, or one end of the time.
+			// The date is the query's topic, or an open-ended bound such as "since April".
 			"Was ist für den 5. März 2023 geplant?", "seit April 2023", "depuis mars 2023", "jusqu'au 5 mars",
 			"desde el 5 de marzo", "до 5 марта", "vor Mai 2023", "2023年3月以来", "3月5日まで", "截至3月", "3月之前",
 		},
@@ -205,7 +206,7 @@ func TestADateWithAnUnreadableYearIsNoDate(t *testing.T) {
 		"2023-05-01 2023-06-01": {"in March 1850 or May 2023"},
 		"2025-12-01 2026-03-01": {"from December 2025 to February", "2025年12月到2月"},
 		"2026-03-17 2026-03-18": {
-			// These numbers are no years.
+			// These numbers aren't years.
 			"on 17 March at 1400", "on 17 March 10:30", "on 17 March 10 am", "on 17 March 10am", "le 17 mars 14h",
 			"am 17. März 14 Uhr", "am 17. März 14.30", "Wer hat am 17. März 300 Euro bezahlt?",
 			"On March 17, 20 people came",
@@ -243,13 +244,13 @@ func TestAQuantityAfterADateIsNoYear(t *testing.T) {
 			"Was geschah am 5. März 1850 am Rhein?", "Wer war im März 1848 am Hof?", "Wer war am 5. März 1230 am Hof?",
 			"Which letter of March 5, 1850 mentions Ana?", "What happened on March 5, 1770 across Boston?",
 			"In March 1848 revolutions began where?", "In March of 1848 revolutions began where?",
-			"On March 5, 1500 users left", // a count, but it has the shape of those above
+			"On March 5, 1500 users left", // 1500 is a count, but can't be told from the years above
 			"Was hat am 5. März 1850 Goethe getan?", "am 5. März 1850 hörte er", "3月5日 2566年",
 		},
 	})
 }
 
-// Reading the whole text again for each of its dates would take hours.
+// The text has 10,000 dates. Searching the whole text for each date's year would take hours.
 func TestOnlyTheYearBesideADateInATextCounts(t *testing.T) {
 	day := []Date{{2026, time.March, 5}}
 	text := strings.Repeat("令和5年の3月5日に会議。", 10_000)
@@ -325,7 +326,7 @@ func TestEveryLanguageHasTwelveMonths(t *testing.T) {
 		t.Errorf("only %d languages", len(months))
 	}
 	for l, found := range months {
-		// May is missing where it is spelled as in English.
+		// Eleven months are enough, because the table omits May in languages that spell it as English does.
 		if len(found) < 11 || found[13] || len(l.order) != len("dMy") {
 			t.Errorf("%+v has the months %v", l, found)
 		}

@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
-// digitDate has the groups of three numbers and the two separators between them: 13.03.2023, 3/13/2023, 2023. 3. 13.
+// digitDate matches dates such as 13.03.2023, 3/13/2023 and 2023. 3. 13. Its groups capture the three numbers and the
+// two separators.
 var digitDate = regexp.MustCompile(`(\d+)(\. ?|[/-])(\d\d?)(\. ?|[/-])(\d+)(?:[./-]\d+)*`)
 
-// hasJoinedNumbers reports whether a separator of dates stands between two digits. That rules out most texts, and is
-// much quicker than a regular expression.
+// hasJoinedNumbers reports whether a text has ".", "/" or "-" between two digits. This test rules out most texts, and
+// is much quicker than the regular expression digitDate.
 func hasJoinedNumbers(text string) bool {
 	isDigit := func(b byte) bool { return '0' <= b && b <= '9' }
 	for i := 1; i < len(text); i++ {
@@ -32,7 +33,7 @@ func (t *text) digitDates() (list []found) {
 	}
 	for _, at := range digitDate.FindAllStringSubmatchIndex(t.s, -1) {
 		group := func(i int) string { return t.s[at[2*i]:at[2*i+1]] }
-		goesOn := at[len(at)-1] < at[1] // a version or an address: 13.3.2023.1
+		goesOn := at[len(at)-1] < at[1] // more numbers follow, as in a version or an IP address: 13.3.2023.1
 		if goesOn || group(2) != group(4) {
 			continue
 		}
@@ -47,7 +48,8 @@ func (t *text) digitDates() (list []found) {
 	return list
 }
 
-// readDigits returns the date of three numbers. ok is false if it is none, or if the day and the month may be swapped.
+// readDigits interprets three numbers as a date. ok is false if they aren't a valid date, or if the order of day and
+// month is ambiguous, as in 03/04/2023.
 func readDigits(first, second, third, separator string) (d Date, ok bool) {
 	var month, day string
 	swappable := false
@@ -64,7 +66,7 @@ func readDigits(first, second, third, separator string) (d Date, ok bool) {
 		month = second
 		day = first
 		swappable = monthNumber(day) != 0 && monthNumber(day) != monthNumber(month)
-	case separator[0] != '.': // where the month comes first, no dots are used
+	case separator[0] != '.': // the month comes first, as in 3/13/2023; that order is never written with dots
 		d.Year = year(third)
 		month = first
 		day = second
@@ -77,7 +79,8 @@ func readDigits(first, second, third, separator string) (d Date, ok bool) {
 
 func monthNumber(word string) time.Month { return time.Month(number(word, 1, 12)) }
 
-// inAnyLanguage is like found, for digits, which may follow the prepositions of any language.
+// inAnyLanguage is like text.found, but for a date written only in digits. Digits don't show a language, so the
+// prepositions of all languages apply, unless the text is English.
 func (t *text) inAnyLanguage(d Date, first, end int) found {
 	f := t.found(d, first, end, english)
 	if !t.isEnglish {

@@ -33,7 +33,7 @@ func (f found) mayBeVerb() bool {
 	return !f.after("on", "the", "of", "around", "before", "after", "from", "between", "to", "and")
 }
 
-// parseAt returns the date with which some words begin, and how many of them it takes.
+// parseAt parses a date at the beginning of words. n is the number of words in the date, or 0 if there is no date.
 func parseAt(words []string) (d Date, n int) {
 	at := func(i int) string {
 		if i < len(words) {
@@ -54,7 +54,7 @@ func parseAt(words []string) (d Date, n int) {
 			return Date{Year: t.Year(), Month: t.Month()}, 1
 		}
 	}
-	// What is left has the name of a month. The day may come before it: "8 May", "8th of May".
+	// All remaining forms name the month. The day may come before the month: "8 May", "8th of May".
 	d.Day = day(at(0))
 	if d.Day != 0 {
 		n = 1

@@ -11,7 +11,7 @@ import (
 
 // language says how a language writes dates.
 type language struct {
-	// order has the letters d, M and y in the order of the day, the month and the year.
+	// order is the order in which the language writes the day (d), the month (M) and the year (y), such as "dMy".
 	order string
 	// dot means that a dot follows the day, and lowercase that months have no capital letter.
 	dot, lowercase bool
@@ -21,18 +21,18 @@ type language struct {
 	years        yearWords
 }
 
-// monthName is the meaning of a word in one language.
+// monthName says which month a word names in one language.
 type monthName struct {
 	*language
 	month       time.Month
 	abbreviated bool
 }
 
-// table has all languages but English and those of numbered.go. It is read-only.
+// table holds the month names of all languages except English, Chinese, Japanese and Korean. It is read-only.
 type table struct {
 	// names is keyed by the folded words of a name, joined by spaces.
 	names map[string][]monthName
-	// monthsOfWord has, for the longest word of each name, a bit for each month that it may stand for.
+	// monthsOfWord maps the longest word of each month name to a bit set of the months that the word may stand for.
 	monthsOfWord     map[string]uint16
 	withPrepositions []*language
 }
@@ -44,8 +44,8 @@ var monthsFile string
 
 var languages = sync.OnceValue(readLanguages)
 
-// readLanguages reads months.txt. After the license, each language has a section. Its lines are fields of language, or
-// the names of the twelve months, "wide" or "abbreviated".
+// readLanguages parses months.txt. After the license, the file has a section for each language. Each line of a section
+// either sets a field of the struct language, or lists the twelve months' full ("wide") or "abbreviated" names.
 func readLanguages() *table {
 	t := &table{names: map[string][]monthName{}, monthsOfWord: map[string]uint16{}}
 	for _, section := range strings.Split(monthsFile, "\n[")[1:] {
@@ -84,7 +84,7 @@ func readLanguages() *table {
 	return t
 }
 
-// phrases returns the folded items of a list with commas.
+// phrases splits a comma-separated list, and normalizes the words of each item with fold.
 func phrases(list string) (items []string) {
 	if list == "" {
 		return nil
@@ -95,8 +95,8 @@ func phrases(list string) (items []string) {
 	return items
 }
 
-// inflect returns a name, and its forms with each ending after its last letter or instead of it. Some of these forms
-// aren't words, which does no harm.
+// inflect returns a month's name and its possible inflected forms. Each ending gives two forms: one appends the ending,
+// and one replaces the name's last letter with it. Some of these forms aren't real words, which does no harm.
 func inflect(name string, endings []string) []string {
 	forms := []string{name}
 	_, size := utf8.DecodeLastRuneInString(name)
@@ -106,10 +106,11 @@ func inflect(name string, endings []string) []string {
 	return forms
 }
 
-// add adds the spellings of a month. A wide name that is also its own abbreviation stays wide.
+// add adds the spellings of a month. If an abbreviation equals the full name, which is added first, it still counts as
+// a full name.
 func (t *table) add(m monthName, spellings ...string) {
 	for _, s := range spellings {
-		isEnglishVerb := s == "may" || s == "march" // english.go decides on these
+		isEnglishVerb := s == "may" || s == "march" // these may be verbs, so they are left to english.go
 		isKnown := slices.ContainsFunc(t.names[s], func(other monthName) bool {
 			return other.language == m.language && other.month == m.month
 		})

@@ -10,14 +10,16 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// The name of a month in one language is often a word or a person in another: "Mars", "Mai", "Julio", "set", "out". So
-// each language reads the words around its own names, in its own order, and isPlausible asks for enough of a date.
+// The name of a month in one language is often an ordinary word or a person's name in another: "Mars", "Mai", "Julio",
+// "set", "out". So the words around such a name are parsed once for each language that has the name, in that language's
+// order of day, month and year. isPlausible then rejects the readings with too little evidence of a date.
 
-// reading is a date as one language reads it.
+// reading is a possible date, parsed by the rules of one language.
 type reading struct {
 	Date
 	name monthName
-	// The indexes of the words: the first of the date, the one after its last, the month's first, and the day.
+	// These are indexes into text.words. The date is [first, end), its month begins at monthAt, and its day is at
+	// dayAt.
 	first, end, monthAt, dayAt int
 }
 
@@ -33,7 +35,7 @@ func (t *text) namedDates() (list []found) {
 		for _, name := range names[t.key(i)] {
 			readings = append(readings, t.read(name, i, i+1))
 		}
-		if i+1 < len(t.words) { // "tháng 3", "de març"
+		if i+1 < len(t.words) { // a month's name may have two words: "tháng 3", "de març"
 			for _, name := range names[t.key(i)+" "+t.key(i+1)] {
 				readings = append(readings, t.read(name, i, i+2))
 			}
@@ -53,7 +55,8 @@ func mayName(text string, m time.Month) bool {
 		return true
 	}
 	monthsOfWord := languages().monthsOfWord
-	for _, word := range lexicon.Words(strings.ToLower(text), inWord) { // this spares fold an allocation for each noun
+	// Lowering the whole text once saves fold an allocation for each capitalized word.
+	for _, word := range lexicon.Words(strings.ToLower(text), inWord) {
 		if monthsOfWord[fold(strings.TrimSuffix(word, ":"))]&(1<<m) != 0 {
 			return true
 		}
@@ -78,7 +81,7 @@ func (t *text) read(name monthName, first, end int) reading {
 	return r
 }
 
-// skipFiller returns i, or the next index in some direction if the word at i is a filler or an article.
+// skipFiller returns i+step if the word at i is a filler, such as "de", or an article. Otherwise it returns i.
 func (t *text) skipFiller(l *language, i, step int) int {
 	if slices.Contains(l.fillers, t.key(i)) || slices.Contains(l.prepositions[article], t.key(i)) {
 		return i + step
@@ -86,13 +89,14 @@ func (t *text) skipFiller(l *language, i, step int) int {
 	return i
 }
 
-// maxOrdinalRunes is the length of the ending of an ordinal: "1er", "1º", "3-го", "3:e".
+// maxOrdinalRunes is the maximum number of letters after the digits of an ordinal: "1er", "1º", "3-го", "3:e".
 const maxOrdinalRunes = 3
 
 // take parses the word at i as the day (field 'd') or the year ('y'), and reports whether it is valid.
 func (r *reading) take(field byte, word string, i int) bool {
 	if field == 'y' {
-		r.Year = year(strings.TrimRightFunc(word, unicode.IsLetter)) // "2023г"
+		// Letters may follow the year, as in the Russian "2023г".
+		r.Year = year(strings.TrimRightFunc(word, unicode.IsLetter))
 		return r.Year != 0
 	}
 	r.Day = dayIn(word)
@@ -119,10 +123,10 @@ func (t *text) isPlausible(r reading) bool {
 		hasNumber := r.Day != 0 || r.Year != 0
 		isMarked := isFull || hasNumber && t.hasDot(r.monthAt)
 		return isMarked && !t.isEnglish && !looksLikeName && t.dotFits(r)
-	case t.isEnglish: // "the Mars 2020 rover"
+	case t.isEnglish: // in an English text, a foreign month needs a day and a year: not "the Mars 2020 rover"
 		return isFull && month(t.key(r.monthAt)) == 0
 	case r.name.prepositions == nil && unicode.Is(unicode.Latin, initial):
-		return isFull // in the less common languages: "Mac 2019" isn't the Malay March
+		return isFull // a less common language needs a day and a year too: "Mac 2019" isn't the Malay March
 	case looksLikeName && r.Day == 0:
 		// Accept a wrongly capitalized month only if it has a year, and a preposition or a filler.
 		hasFiller := r.end-r.first > 2
@@ -131,11 +135,13 @@ func (t *text) isPlausible(r reading) bool {
 	return true
 }
 
-// dotFits reports whether the day, if there is one, has a dot exactly if its language writes one.
+// dotFits reports whether the day is written as the reading's language requires: with a dot ("3. Mai") or without one.
+// It is true if there is no day.
 func (t *text) dotFits(r reading) bool { return r.Day == 0 || t.hasDot(r.dayAt) == r.name.dot }
 
-// best returns the date of the longest readings. If they disagree, as Polish and Croatian do on "listopada", the dot
-// after the day decides, or else there is no date.
+// best chooses the date from the readings that cover the most words. These may disagree: "listopada" is November in
+// Polish, but October in Croatian. Then the dot after the day decides between the languages. If it doesn't, ok is
+// false.
 func (t *text) best(readings []reading) (_ found, ok bool) {
 	if len(readings) == 0 {
 		return found{}, false

@@ -15,19 +15,23 @@ const (
 	numberedDay  = numeral + `[日号號일]`
 )
 
-// numberedDate has the groups year, month and day, and one for a year without a month.
+// numberedDate matches a date such as 2023年3月5日. Groups 1 to 3 capture the year, the month and the day. Group 4
+// captures a year that stands alone.
 var numberedDate = regexp.MustCompile(
 	`(?:` + numberedYear + ` ?)?` + numeral + `[月월](?: ?` + numberedDay + `)?|` + numberedYear)
 
-// These match the text before and after a date that is only one end of a time, or the subject.
+// These match the words before or after a date that make it an open-ended bound ("since", "until") or the query's topic
+// ("about"). Such a date doesn't say when something happened.
 var (
 	boundBefore = regexp.MustCompile(`(自|自从|自從|截至|关于|關於) ?$`)
 	boundAfter  = regexp.MustCompile(`^ ?(以来|以來|以降|まで|から|부터|까지)`)
-	// As in English, "before" and "after" rule out a month or a year, but not a day.
+	// besideAfter matches the words for "before" and "after". As in English, a month or a year with such a word is
+	// ignored, but a day still counts.
 	besideAfter = regexp.MustCompile(`^ ?([以之][前后後]|이전|이후)`)
 )
 
-// notAMonth matches the text from the character before a month on, if the month is a part of a word or a name.
+// notAMonth matches words and names that only seem to contain a month. Its input begins one character before the
+// supposed month.
 var notAMonth = regexp.MustCompile(`^(` + strings.Join([]string{
 	`[唯统統同每周週期第万萬这這上下前]一月`, // 一 ends another word, or means "a"
 	`.?五月[天雨花]`,
@@ -35,7 +39,7 @@ var notAMonth = regexp.MustCompile(`^(` + strings.Join([]string{
 	`.?[0-9]{1,2} ?(月曜|월요일)`,    // Monday
 }, "|") + `)`)
 
-// numberedDates returns the dates that are written with units.
+// numberedDates returns the text's Chinese, Japanese and Korean dates, such as 3月5日.
 func (t *text) numberedDates() (list []found) {
 	if !strings.ContainsAny(t.s, "年月년월") {
 		return nil
@@ -64,8 +68,8 @@ func (t *text) numberedDates() (list []found) {
 	return list
 }
 
-// numberedParts returns the date with some numerals, which may be empty. ok is false if one is out of range, as the
-// year of an era is.
+// numberedParts builds a date from the numerals of its parts, each of which may be empty. ok is false if a part is out
+// of range, such as the year 5 of a Japanese era.
 func numberedParts(year, month, day string) (d Date, ok bool) {
 	d = Date{valueOf(year), time.Month(valueOf(month)), valueOf(day)}
 	validYear := year == "" || firstYear <= d.Year && d.Year <= lastYear
@@ -84,7 +88,7 @@ func valueOf(numeral string) (n int) {
 		switch {
 		case r == '十' && i == len(runes)-1:
 			n = 10 * max(n, 1)
-		case r == '十': // the digit after it moves n to the tens
+		case r == '十': // "ten" before a digit: the next iteration multiplies n by 10
 			n = max(n, 1)
 		case r <= '9':
 			n = 10*n + int(r-'0')
@@ -95,7 +99,8 @@ func valueOf(numeral string) (n int) {
 	return n
 }
 
-// maxLinkBytes is the length of what links two numbered dates to a range: 到, から, 부터 and a space.
+// maxLinkBytes is the maximum length of the text that joins two numbered dates into a range, such as 到, から, or 부터 with
+// a space.
 const maxLinkBytes = len("부터 ")
 
 // adjoins reports whether two numbered dates are so near that they are a range or a list.

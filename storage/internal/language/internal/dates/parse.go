@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// text is a text in words.
+// text is a text that has been split into words.
 type text struct {
 	s         string // in NFKC, so without full-width digits
 	isEnglish bool
@@ -29,19 +29,20 @@ type word struct {
 // found is a date in a text.
 type found struct {
 	Date
-	// lastDay is the end of a range within the month that begins with Day, or 0.
+	// lastDay is usually 0. For a range within a month, such as "March 3–5", Day is the first day and lastDay the last.
 	lastDay  int
 	from, to int // the offsets in text.s
-	// before are the folded words before it, and written are the words of the date itself.
+	// before holds the folded words that precede the date. written holds the date's own words, as the text has them.
 	before, written []string
-	// languages are those in which the words are this date, English first. A numbered date has none.
+	// languages lists the languages in which the words mean this date, English first. It is empty for a numbered date.
 	languages []*language
-	// numbered is set for a date such as 3月5日, and isBound if it is only one end of a time, or the subject.
+	// numbered is set for a date such as 3月5日. isBound is set if such a date is an open-ended bound ("since March") or
+	// the query's topic ("about March").
 	numbered, isBound bool
 }
 
-// inWord is true for the characters within 2023-05-08, 05/08/2023 and 10:30, so that their numbers aren't taken for
-// days or years of their own.
+// inWord reports whether a character can be part of a word. It accepts "-", "/" and ":", so that 2023-05-08, 05/08/2023
+// and 10:30 are one word each, and their numbers aren't mistaken for separate days or years.
 func inWord(r rune) bool {
 	return unicode.IsLetter(r) || unicode.IsDigit(r) || r == '-' || r == '/' || r == ':' || unicode.IsMark(r)
 }
@@ -58,7 +59,7 @@ func split(s string) *text {
 	return t
 }
 
-// fold returns a word in lower case, without accents, and with the digits 0 to 9.
+// fold returns a word in lower case, without accents, and with the digits of any script converted to ASCII.
 func fold(word string) string {
 	word = strings.ToLower(word)
 	if !strings.ContainsFunc(word, func(r rune) bool { return r >= utf8.RuneSelf }) {
@@ -81,7 +82,7 @@ func foldRune(r rune) rune {
 	return r
 }
 
-// key returns a folded word, or "" if there is none at i.
+// key returns the folded word at index i, or "" if i is out of range.
 func (t *text) key(i int) string {
 	if i < 0 || i >= len(t.keys) {
 		return ""
@@ -92,7 +93,7 @@ func (t *text) key(i int) string {
 // hasDot reports whether a dot follows a word.
 func (t *text) hasDot(i int) bool { return strings.HasPrefix(t.s[t.words[i].to:], ".") }
 
-// found returns a date that a language has read from the words in [first, end).
+// found records that the words in [first, end) mean the date d in language l.
 func (t *text) found(d Date, first, end int, l *language) found {
 	f := found{Date: d, from: t.words[first].from, to: t.words[end-1].to, before: t.keys[:first]}
 	f.languages = []*language{l}
@@ -102,8 +103,8 @@ func (t *text) found(d Date, first, end int, l *language) found {
 	return f
 }
 
-// mayHaveDate is false only if parse would find nothing. It is much quicker, and rules out most texts in ASCII, where
-// every date has a digit or the name of a month.
+// mayHaveDate is a quick test that is false only if parse would find nothing. It rules out ASCII texts that have
+// neither a digit nor the name of a month.
 func mayHaveDate(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; c >= utf8.RuneSelf || '0' <= c && c <= '9' {
@@ -120,8 +121,8 @@ func mayHaveDate(s string) bool {
 	return false
 }
 
-// parse returns everything in a text that may be a date. Of overlapping ones, the first counts, and then the longest:
-// "2023. március 5." is a day, and not a year.
+// parse returns all possible dates in a text. If dates overlap, the one that begins first wins, and the longest wins a
+// tie: "2023. március 5." is read as a day, not as the year 2023.
 func (t *text) parse() (list []found) {
 	all := slices.Concat(t.englishDates(), t.digitDates(), t.namedDates(), t.numberedDates())
 	slices.SortStableFunc(all, func(a, b found) int { return cmp.Or(a.from-b.from, b.to-a.to) })
@@ -130,7 +131,8 @@ func (t *text) parse() (list []found) {
 			list = append(list, f)
 			continue
 		}
-		// English shares some names with other languages, whose prepositions then count too: "im April".
+		// Several languages may read the same words as the same date. Keep them all, so that each one's prepositions
+		// apply: "April" is English, but also German in "im April".
 		if last := &list[len(list)-1]; last.from == f.from && last.Date == f.Date {
 			last.languages = append(last.languages, f.languages...)
 		}
@@ -138,10 +140,10 @@ func (t *text) parse() (list []found) {
 	return list
 }
 
-// after reports whether the words before a date end in one of some phrases.
+// after reports whether the date directly follows one of the phrases.
 func (f found) after(phrases ...string) bool { return endsIn(f.before, phrases) }
 
-// endsIn reports whether some words end in one of some phrases of up to two words.
+// endsIn reports whether words ends with one of the phrases. A phrase has at most two words.
 func endsIn(words, phrases []string) bool {
 	last := " " + strings.Join(words[max(len(words)-2, 0):], " ")
 	return slices.ContainsFunc(phrases, func(phrase string) bool {
@@ -150,7 +152,8 @@ func endsIn(words, phrases []string) bool {
 	})
 }
 
-// follows reports whether a date follows a preposition of some kind, and perhaps an article, in one of its languages.
+// follows reports whether the date follows a preposition of the given kind, in one of the date's languages. An article
+// may stand between the preposition and a day.
 func (f found) follows(kind preposition) bool {
 	return slices.ContainsFunc(f.languages, func(l *language) bool {
 		if f.after(l.prepositions[kind]...) {

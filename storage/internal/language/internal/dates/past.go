@@ -10,10 +10,11 @@ import (
 
 var (
 	weekdays = strings.Fields("sunday monday tuesday wednesday thursday friday saturday")
-	// spelledCounts are the numbers from 1 on.
+	// spelledCounts holds the words for the numbers 1 to 20, in order.
 	spelledCounts = strings.Fields("one two three four five six seven eight nine ten eleven twelve thirteen " +
 		"fourteen fifteen sixteen seventeen eighteen nineteen twenty")
-	// countPrefixes begin a longer count: "twenty two days ago", "a year and two months ago".
+	// countPrefixes are words that show the next number to be only the end of a longer amount: "twenty two days ago",
+	// "a year and two months ago". Such phrases are ignored.
 	countPrefixes = strings.Fields("twenty thirty forty fifty sixty seventy eighty ninety hundred half " +
 		"year years month months week weeks")
 	// qualifiers may stand between a preposition and its date: "since the end of last week".
@@ -21,8 +22,8 @@ var (
 )
 
 // Past returns the English dates that a query gives relative to now, such as "yesterday", and the words that name them.
-// Days are in UTC, and a week is returned as its seven days. Unlike a named date, such a date counts after "about" and
-// "for", because it takes no preposition: "What did we talk about yesterday?"
+// Days are in UTC, and a week is returned as its seven days. Unlike When, Past accepts a date after "about" or "for". A
+// relative date needs no preposition, so that word usually belongs to the verb: "What did we talk about yesterday?"
 func Past(query string, now time.Time) (list []Date, words string) {
 	lower := strings.ToLower(query)
 	if !strings.Contains(lower, "yesterday") && !strings.Contains(lower, " ago") && !strings.Contains(lower, "last ") {
@@ -65,7 +66,8 @@ func (t *text) pastAt(i int, now time.Time) (list []Date, length int) {
 		return monthsAgo(now, 1), 2
 	case count > 0 && t.isAny(i+1, "day", "days"):
 		return days(now, count, 1), 3
-	case count > 0 && t.isAny(i+1, "week", "weeks"): // the count is rounded, so it has three days on each side
+	// "Two weeks ago" is approximate, so include three days on each side.
+	case count > 0 && t.isAny(i+1, "week", "weeks"):
 		return days(now, 7*count+3, 7), 3
 	case count > 0 && t.isAny(i+1, "month", "months"):
 		return monthsAgo(now, count), 3
@@ -75,7 +77,8 @@ func (t *text) pastAt(i int, now time.Time) (list []Date, length int) {
 
 func (t *text) isAny(i int, keys ...string) bool { return slices.Contains(keys, t.key(i)) }
 
-// countAgo returns the number at i if it is the whole count of a phrase such as "two days ago", and otherwise 0.
+// countAgo returns the number at word i if it begins a phrase such as "two days ago". It returns 0 otherwise, and also
+// if the number is only the end of a longer amount ("twenty two days ago").
 func (t *text) countAgo(i int) int {
 	switch {
 	case t.key(i+2) != "ago", t.isAny(i-1, countPrefixes...), t.key(i-1) == "and" && t.isAny(i-2, countPrefixes...):
@@ -86,16 +89,19 @@ func (t *text) countAgo(i int) int {
 	return max(number(t.key(i), 1, 999), 1+slices.Index(spelledCounts, t.key(i)))
 }
 
-// meansFinal reports whether the "last" at i means "final" or "past": "the last week", "last week of May".
+// meansFinal reports whether the word "last" at i means "final" or "past", as in "last week of May" and "the last
+// week". Such a phrase doesn't name the previous calendar week.
 func (t *text) meansFinal(i int) bool {
-	// The "s" is that of "Ana's last week", but not of "at Ana's last week" or "Where's last week's plan?"
+	// After a possessive, "last" means "final": "Ana's last week". The exceptions are "at Ana's last week" and "Where's
+	// last week's plan?"
 	isOwned := t.key(i-1) == "s" && t.key(i-3) != "at" && t.key(i+2) != "s"
 	isHers := t.key(i-1) == "her" && t.isAny(i-2, "in", "during")
 	hasDeterminer := t.isAny(i-1, "the", "my", "your", "his", "its", "our", "their", "every", "very")
 	return isOwned || isHers || hasDeterminer || t.key(i+2) == "of"
 }
 
-// isOpenEnd reports whether the words from first to last are only one end of a time: "since about a week ago".
+// isOpenEnd reports whether the date in the words from first to last is an open-ended bound, as in "since about a week
+// ago".
 func (t *text) isOpenEnd(first, last int) bool {
 	i := first - 1
 	for t.isAny(i, qualifiers...) {
@@ -119,8 +125,8 @@ func (t *text) isOpenEnd(first, last int) bool {
 	return t.isAny(i, "since", "until", "till", "before", "after", "than", "starting")
 }
 
-// isProse reports whether the words from first to last are a phrase of the sentence. They aren't if they are quoted,
-// a title ("Who wrote Yesterday?"), or part of an identifier or a number ("get_yesterday", "1.5 weeks ago").
+// isProse reports whether the words from first to last are used in their ordinary meaning. They aren't if they are
+// quoted, a title ("Who wrote Yesterday?"), or part of an identifier or a number ("get_yesterday", "1.5 weeks ago").
 func (t *text) isProse(first, last int) bool {
 	joinsPrevious := func(i int) bool {
 		return 0 < i && i < len(t.words) && slices.Contains([]string{"_", ".", ","}, t.gapBefore(i))
@@ -139,7 +145,7 @@ func monthsAgo(now time.Time, count int) []Date {
 	return []Date{{Year: first.Year(), Month: first.Month()}}
 }
 
-// days returns count consecutive days, of which the first is some days ago.
+// days returns count consecutive days. The parameter ago says how many days before now the first one is.
 func days(now time.Time, ago, count int) (list []Date) {
 	for i := range count {
 		day := now.AddDate(0, 0, i-ago)

@@ -4,24 +4,24 @@ package dates
 type preposition uint8
 
 const (
-	inMonth preposition = iota // makes a month without a number a time: "im Mai"
-	inYear                     // makes a number a year
-	notWhen                    // makes the date the subject, or only one end of the time
-	beside                     // before or after
-	between                    // begins a range that goes on with and
+	inMonth preposition = iota // shows that a month's name alone is a date: "im Mai"
+	inYear                     // shows that a number is a year: "in 2023"
+	notWhen                    // marks a topic or an open-ended bound: "about May", "since May"
+	beside                     // the words for "before" and "after"
+	between                    // begins a range such as "between May and July"
 	and
-	from // begins a range that goes on with until
+	from // begins a range such as "from May until July"
 	until
 	article // may stand before a day or a year
 )
 
-// englishIn serves for months and years.
+// englishIn lists the English phrases for both inMonth and inYear.
 const englishIn = "in, during, throughout, early, late, mid, last, this, beginning of, start of, middle of, end of, " +
 	"half of, week of, weekend of, month of, spring, summer, autumn, fall, winter, spring of, summer of, autumn of, " +
 	"fall of, winter of"
 
-// prepositions has phrases of up to two words, by language. A language that is missing still has dates with numbers:
-// see isPlausible.
+// prepositions lists the phrases of each kind, by language. A phrase has at most two words. In a language that isn't
+// listed, dates are still recognized if they include numbers: see isPlausible.
 var prepositions = map[string]map[preposition]string{
 	"en": {inMonth: englishIn, inYear: englishIn, notWhen: "for, for the, about, about the, by, until, till, since",
 		beside: "before, after", between: "between, from", and: "and, to, or",
@@ -64,7 +64,8 @@ var prepositions = map[string]map[preposition]string{
 	"vi": {inMonth: "vào, trong", inYear: "năm", notWhen: "từ, đến", from: "từ", until: "đến"},
 }
 
-// caseEndings are those of the locative, as in "в марте". CLDR has only the nominative and the case within a date.
+// caseEndings lists the locative endings of month names, as in "в марте" ("in March"). CLDR lacks them: it has only the
+// nominative and the form used inside a full date.
 var caseEndings = map[string]string{
 	"cs": "u, i",
 	"fi": "ssa, n",

@@ -12,7 +12,8 @@ import (
 // hyphenatedDays matches "3-5" and "3.-5.", but no part of a longer run of numbers.
 var hyphenatedDays = regexp.MustCompile(`(^| )(\d\d?(?:\.|st|nd|rd|th)?)-(\d\d?(?:$|[^\d/:-]))`)
 
-// withDashes replaces the hyphen between two days by a dash, which makes each a word.
+// withDashes replaces the hyphen in a range of days, such as "3-5", with an en dash, so that the two days become
+// separate words.
 func withDashes(s string) string {
 	if !strings.Contains(s, "-") {
 		return s
@@ -20,10 +21,11 @@ func withDashes(s string) string {
 	return hyphenatedDays.ReplaceAllString(s, "$1$2–$3")
 }
 
-// numberedLastDay matches the text after a numbered date that begins a range.
+// numberedLastDay matches the second half of a range, such as the 到5日 that follows 3月3日.
 var numberedLastDay = regexp.MustCompile(`^ ?(?:到|至|から|부터|[-–~〜]) ?` + numberedDay)
 
-// withRanges widens the days of a list that are one end of a range within their month.
+// withRanges returns a copy of list in which each day that is one end of a range, as in "March 3–5", is replaced by the
+// whole range.
 func (t *text) withRanges(list []found) []found {
 	// isFree reports whether the word at i belongs to none of the dates.
 	isFree := func(i int) bool {
@@ -44,7 +46,8 @@ func (t *text) withRanges(list []found) []found {
 	return widened
 }
 
-// withFirstDay returns the range that ends in a date, or else that date.
+// withFirstDay extends f backwards if it is the last day of a range, as in "3–5 March". Otherwise it returns f
+// unchanged.
 func (t *text) withFirstDay(f found, isFree func(int) bool) found {
 	at := len(f.before)
 	first := at - 1
@@ -68,13 +71,14 @@ func (t *text) withFirstDay(f found, isFree func(int) bool) found {
 	if isDashed || isOrdinal || r.followsStartOfRange() {
 		return r
 	}
-	return f // any number: "move room 3 to 5 March"
+	return f // nothing shows that the first number is a day: "move room 3 to 5 March"
 }
 
 // maxLinkWords is the most words between the two days of a range: "bis zum", "jusqu'au".
 const maxLinkWords = 2
 
-// withLastDay returns the range that begins with a date whose day comes last, or else that date.
+// withLastDay extends f forwards if it is the first day of a range, as in "March 3–5". Otherwise it returns f
+// unchanged.
 func (t *text) withLastDay(f found, isFree func(int) bool) found {
 	last := len(f.before) + len(f.written)
 	if !t.followsDash(last) {
@@ -102,7 +106,7 @@ func (t *text) withLastDay(f found, isFree func(int) bool) found {
 	return r
 }
 
-// withNumberedLastDay returns the range that begins with a numbered date, or else that date.
+// withNumberedLastDay extends f if it is the first day of a range such as 3月3日到5日. Otherwise it returns f unchanged.
 func (t *text) withNumberedLastDay(f found) found {
 	match := numberedLastDay.FindStringSubmatch(t.s[f.to:])
 	if match == nil {

@@ -1,5 +1,5 @@
-// Package langid identifies the language of short texts by their stop words. What a capital letter or an ending says
-// about a word depends on the language, and most collections name none.
+// Package langid identifies the language of short texts by their stop words. The meaning of a capital letter or a
+// word's ending depends on the language, and most collections don't specify their language.
 package langid
 
 import (
@@ -11,9 +11,9 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// IsEnglish reports whether a text has a common word that only English has. Nearly every English question and most
-// sentences do. "is", "was", "has" and "in" are missing because they are as common in other languages. The index terms
-// of turns depend on it, so a change needs a new text.Version.
+// IsEnglish reports whether a text contains a common word that only English has. Nearly every English question and most
+// sentences do. The list omits "is", "was", "has" and "in", which are just as common in other languages. The index
+// terms of conversation turns depend on this function, so changing it requires a new text.Version.
 func IsEnglish(text string) bool {
 	for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return !unicode.IsLetter(r) }) {
 		isAcronym := word[len(word)-1] <= 'Z' // "IT", "WHO"
@@ -29,7 +29,7 @@ func IsEnglish(text string) bool {
 	return false
 }
 
-// Set is a set of the languages that have stop words here.
+// Set is a bit set of languages. It covers the languages whose stop words this package knows.
 type Set uint32
 
 const (
@@ -75,8 +75,8 @@ const maxGuessedWords = 32
 // isBeyondLatin1 reports whether a letter is one that English doesn't have even in loanwords such as "café".
 func isBeyondLatin1(r rune) bool { return r > unicode.MaxLatin1 }
 
-// Guess returns the languages of which a query and a text have the most stop words. It is empty if they have
-// none.
+// Guess returns the language whose stop words occur most often in the query and the text together, or several languages
+// if they tie. The set is empty if no stop word occurs.
 func Guess(query, text string) (best Set) {
 	var votes [32]int // by the bit of each language
 	for _, s := range []string{query, text} {
@@ -129,7 +129,8 @@ func (l Set) capitalizesNouns() bool { return l&(langGerman|langEnglish) == lang
 var germanDeterminer = regexp.MustCompile(`(?i)^(d(er|ie|as|e[mns])|am|ans|beim|im|ins|vom|zu[mr]|` +
 	`([kmds]?ein|ihr|unser|eur|dies|welch|jed|all|viel)(e[mnrs]?)?)$`)
 
-// IsCommonNounAfter reports whether a capitalized word is known to be no name, given the word before it.
+// IsCommonNounAfter reports whether a capitalized word that follows the word before is a common noun rather than a
+// name. That is the case in German after a determiner, as in "der Termin".
 func (l Set) IsCommonNounAfter(before string) bool {
 	return l.capitalizesNouns() && germanDeterminer.MatchString(before)
 }

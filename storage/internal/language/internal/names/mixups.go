@@ -9,11 +9,12 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// A query about Mario is close to a text about Maria: by its other words, and even more by its vector, because an
-// embedding model can hardly tell two such names apart. So this file compares their spelling.
+// A query about Mario matches a text about Maria well. Their other words may agree, and an embedding model can hardly
+// tell two such names apart. This file detects such a mix-up by comparing the spelling of the names.
 //
-// Spelling alone doesn't tell two names from two forms of a word: Simon and Simone differ as the German Termin and
-// Termine do, or the Polish Adam and Adama. That takes the language (package langid).
+// Spelling alone doesn't distinguish two names from two forms of one word. Simon and Simone are different people, but
+// the German Termin and Termine are the same noun, and the Polish Adam and Adama the same person. So the language is
+// needed too (package langid).
 
 // Names are the words of a query that may be names.
 type Names []Name
@@ -27,7 +28,7 @@ type Name struct {
 	query string
 }
 
-// maxNames bounds the work for a pasted text.
+// maxNames limits the names taken from a query, which bounds the work if a user pastes a long text as the query.
 const maxNames = 16
 
 // In returns the capitalized words of a query.
@@ -64,7 +65,8 @@ func (names Names) hasLookalike(s string, least difference) bool {
 	if len(names) == 0 || len(names) == 1 && beginsWithWord(s, names[0].word) {
 		return false
 	}
-	language := sync.OnceValue(func() langid.Set { return langid.Guess(names[0].query, s) }) // few hits need it
+	// The language is guessed lazily, because few hits need it.
+	language := sync.OnceValue(func() langid.Set { return langid.Guess(names[0].query, s) })
 	// Whether the text has a name takes a scan to find out, so it is found out once.
 	present := make([]bool, len(names))
 	for other := range capitalizedWords(s) {

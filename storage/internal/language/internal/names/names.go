@@ -20,7 +20,8 @@ import (
 // minNameLetters is the length of the shortest name. Every word of two letters is one edit away from many others.
 const minNameLetters = 3
 
-// EachSure calls fn with the words that a query capitalizes within a sentence, unless it is written like a heading.
+// EachSure calls fn with each word of a query that is surely a name, because it is capitalized in the middle of a
+// sentence. It finds none if the query is in title case.
 func EachSure(query string, fn func(word string)) {
 	if isInTitleCase(query) {
 		return
@@ -38,8 +39,8 @@ func EachSure(query string, fn func(word string)) {
 	}
 }
 
-// isInTitleCase reports whether a query is written like a heading: at least three words have a capital letter, and only
-// short ones have none.
+// isInTitleCase reports whether a query is written like a heading: at least three words are capitalized, and only short
+// words aren't.
 func isInTitleCase(query string) bool {
 	capitalized := 0
 	for piece := range strings.FieldsSeq(query) {
@@ -55,7 +56,7 @@ func isInTitleCase(query string) bool {
 // capitalizedWord is a word of a text that may be a name.
 type capitalizedWord struct {
 	word       string // in lower case, without accents
-	spelledOut string // the same, but with digraphs for umlauts
+	spelledOut string // like word, but with umlauts spelled out: "mueller"
 	before     string // the word before it, as it is written
 	hasAccent  bool
 	inSentence bool

@@ -46,10 +46,12 @@ func MayShareOnlyName(query, s string) bool {
 	return runs == 1 || runs == 0 && hasSureName && !isInTitleCase(query)
 }
 
-// wordsFoundAsNames returns the words of a query, and where a text has them as names. It returns nil if the query has
-// no name, if the text has one of its other words, or if the text has all its content words.
+// wordsFoundAsNames returns the words of a query, with foundAt set for each word that the text s contains as a name. It
+// returns nil if s can't be a match by name alone: the query has no name, s contains a content word of the query other
+// than as a name, or s contains all the query's content words.
 func wordsFoundAsNames(query, s string) []askedWord {
-	if strings.ContainsFunc(query, lexicon.Unspaced) { // its words can't be told apart, so none would seem to be shared
+	// A script without spaces can't be split into words, so the text would wrongly seem to share none with the query.
+	if strings.ContainsFunc(query, lexicon.Unspaced) {
 		return nil
 	}
 	language := langid.Guess(query, s)
@@ -102,7 +104,8 @@ func isNameParticle(written string) bool {
 	return false
 }
 
-// maxShortLetters is the length of a short word. In any language, most such words are function words.
+// maxShortLetters is the maximum length of a short word. In any language, most short words are function words, such as
+// "the" and "of".
 const maxShortLetters = 3
 
 func isShortWord(word string) bool { return utf8.RuneCountInString(word) <= maxShortLetters }
@@ -116,7 +119,8 @@ func askedWords(query string, language langid.Set) (asked []askedWord) {
 			return nil
 		}
 		word := strings.ToLower(written)
-		// A capitalized word may have had no vote in langid.Guess, so English is always tried.
+		// Always check the English stop words too. langid.Guess ignores most capitalized words, so it may have missed
+		// that the query is English.
 		isStopWord := language.HasStopWord(word) || lexicon.IsEnglishStopWord(word)
 		writtenLikeName := anyCase || lexicon.IsCapitalized(written)
 		asked = append(asked, askedWord{

@@ -8,19 +8,19 @@ import (
 )
 
 // Many names are one edit away from another name: Mario and Maria, Bryan and Brian, Ireland and Iceland. A search for
-// one must not find the other. So if either the query or the snippets write a word with a capital letter, it is
-// corrected only for a slip of the fingers, which rarely gives a real name. German nouns and words that only occur in
-// headings fall under this rule too.
+// one must not find the other. So if the query or the snippets capitalize a word, it is corrected only if the edit
+// looks like a typing slip, such as swapped letters or a neighbouring key. Such slips rarely produce a real name. The
+// rule also affects German nouns, and words that occur only in headings.
 
-// From longNameLetters on, dropping a letter within a name rarely gives another name, and neither does inflecting it.
-// From veryLongNameLetters on, that holds for any edit after the first letter.
+// If a name has at least longNameLetters letters, dropping an inner letter or inflecting the name rarely gives another
+// name. If it has at least veryLongNameLetters, the same holds for any edit after the first letter.
 const longNameLetters, veryLongNameLetters = 8, 10
 
 // IsShort reports whether a name is so short that a word with the same stem is probably another name.
 func IsShort(name string) bool { return lexicon.WordLength(name) < longNameLetters }
 
-// IsAnother reports whether a typed word and a candidate for its correction are more likely two names than a typo
-// and its correction. storedAsName means that the snippets have the candidate only with a capital letter.
+// IsAnother reports whether a typed word and its candidate correction are probably two different names, so that the
+// word must not be corrected. storedAsName means that the candidate is always capitalized in the snippets.
 func IsAnother(typed, candidate string, storedAsName bool) bool {
 	typedAsName := lexicon.IsCapitalized(typed)
 	if !typedAsName && !storedAsName {
@@ -29,14 +29,14 @@ func IsAnother(typed, candidate string, storedAsName bool) bool {
 	word := []rune(lexicon.Fold(typed, nil))
 	stored := []rune(candidate)
 	if len(word) == 0 || len(stored) == 0 || word[0] != stored[0] {
-		return true // Jason, Mason
+		return true // the first letters differ: Jason, Mason
 	}
 	at := 0 // the first letter that differs
 	for at < len(word) && at < len(stored) && word[at] == stored[at] {
 		at++
 	}
 	sameLength := len(word) == len(stored)
-	// The words are one edit apart, so a second letter that differs means that the two are swapped.
+	// The words are one edit apart. So if the next letter differs too, the edit is a swap of these two letters.
 	swapped := sameLength && at+1 < len(word) && word[at+1] != stored[at+1]
 	switch {
 	case len(stored) >= veryLongNameLetters:
@@ -48,15 +48,17 @@ func IsAnother(typed, candidate string, storedAsName bool) bool {
 		// position may give another name: Christian, Christina. The price is that "Marai" isn't corrected to Maria.
 		return at+2 == len(word) && slices.Contains(word[at:], 'a')
 	case word[len(word)-1] != stored[len(stored)-1]:
-		return true // Mario, Maria
+		return true // the last letters differ: Mario, Maria
 	case sameLength: // one letter is replaced
-		return !areAdjacentKeys(word[at], stored[at]) // Marta, Maria
-	case !typedAsName || !storedAsName: // it may not be a name: "budgt" for a heading, "Recive" to begin a sentence
+		return !areAdjacentKeys(word[at], stored[at]) // a typo only if the keys are adjacent, unlike Marta, Maria
+	// Only one side is capitalized, so the word may not be a name at all: "budgt" for the heading "Budget", or "Recive"
+	// at the start of a sentence.
+	case !typedAsName || !storedAsName:
 		return false
 	case len(word) > len(stored):
-		return word[at] != word[at-1] // Marisa, Maria; but a key may be pressed twice
+		return word[at] != word[at-1] // an extra letter gives another name (Marisa, Maria), unless it is doubled
 	}
-	return len(stored) < longNameLetters // Marina, Martina
+	return len(stored) < longNameLetters // a missing letter turns a short name into another: Marina, Martina
 }
 
 // areAdjacentKeys reports whether two letters are side by side on a QWERTY keyboard.

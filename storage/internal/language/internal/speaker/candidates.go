@@ -13,20 +13,23 @@ import (
 
 // candidate is a word of a query that may be a speaker's name.
 type candidate struct {
-	// word is the name as a label would have it. The query has it from at to end, perhaps with a case ending.
+	// word is the name in its base form, as a turn's label would have it. query[at:end] is the name as the query writes
+	// it, possibly inflected.
 	word    string
 	at, end int
-	// capitalized: it has a capital letter that the beginning of the query doesn't explain.
+	// capitalized is set if the word begins with a capital letter and isn't at the start of the query.
 	capitalized bool
 }
 
-// candidates returns the words of a query that are written like names. If the query has no capital letters at all, any
-// word may be one. So may any part of a word in a script without spaces. The query is in NFC.
+// candidates returns the words of a query that may be names, which are usually its capitalized words. If the query has
+// no capital letters at all, any word may be a name. In a script without spaces, any part of a word may be one. The
+// query must be in NFC.
 func candidates(query string) (list []candidate) {
 	anyCase := !strings.ContainsFunc(query, unicode.IsUpper)
 	for at, word := range Words(query) {
 		first, size := utf8.DecodeRuneInString(word)
-		// An auxiliary verb is only told from a name by its capital letter within a sentence, or by a possessive.
+		// "Will" and "May" are both verbs and names. They count as names only if they are capitalized after the start
+		// of the query, or have a possessive 's.
 		caseIsNoClue := at == 0 || anyCase
 		switch {
 		case size == len(word), !unicode.IsLetter(first): // a single letter, or a number
@@ -34,11 +37,11 @@ func candidates(query string) (list []candidate) {
 			list = appendSubstrings(list, word, at)
 		case !anyCase && unicode.IsLower(first):
 		case kindOf(word) != name: // a role or a heading
-		case endsInWords(query[:at], "-"): // an excluded word
+		case endsInWords(query[:at], "-"): // the query excludes the word: -Ana
 		case caseIsNoClue && isAuxiliary(word) && possessive(query[at+len(word):]) == 0: // "Will it rain?"
 		case marksOrdinaryWord(query[:at]) && !isNameAfterForeignA(query, at):
 		case followsGermanDeterminer(query[:at]) && !langid.IsEnglish(query):
-		default: // the word as it is written comes first, so Named prefers it
+		default: // list the word as written before its base forms, so that Named prefers it
 			end := at + len(word)
 			for _, form := range append([]string{word}, nominatives(query, at, end)...) {
 				list = append(list, candidate{form, at, end, at > 0 && unicode.IsUpper(first)})
@@ -48,10 +51,12 @@ func candidates(query string) (list []candidate) {
 	return list
 }
 
-// appendSubstrings appends the parts of a word that are as long as names: by their offsets, and the longest first.
+// appendSubstrings appends each substring of a word that has the length of a name, from 2 to maxUnspacedRunes
+// characters. The substrings are ordered by offset, and longest first at each offset.
 func appendSubstrings(list []candidate, word string, at int) []candidate {
 	for i, first := range word {
-		if i > 0 && unicode.Is(unicode.Hangul, first) { // Korean attaches particles only to the end of a name
+		// A Korean name always begins its word, because particles are attached only at the end.
+		if i > 0 && unicode.Is(unicode.Hangul, first) {
 			continue
 		}
 		for part := firstRunes(word[i:], maxUnspacedRunes); len(part) > utf8.RuneLen(first); {
@@ -63,7 +68,7 @@ func appendSubstrings(list []candidate, word string, at int) []candidate {
 	return list
 }
 
-// caseEnding is an ending of inflected names, with the endings of the nominative that it may stand for.
+// caseEnding is an ending of an inflected name, with the endings that the name's base form (the nominative) may have.
 type caseEnding struct {
 	ending      string
 	nominatives []string
@@ -84,8 +89,9 @@ var polishCases = []caseEnding{
 // polish matches the letters and the question words that show a query to be Polish.
 var polish = regexp.MustCompile(`(?i)[ąęłńśźż]|(^| )(co|czy|gdzie|ile|jak|jaka|jakie?|kiedy|kto) `)
 
-// nominatives returns the names of which a capitalized word of a query may be another case: "Lenas Auto", "у Ольги",
-// "auto Anny". The Polish endings are tried only in Polish, because elsewhere they tell people apart: Jenny and Jenna.
+// nominatives returns the possible base forms of the capitalized word query[at:end], if it may be an inflected name:
+// Lena for "Lenas Auto", Ольга for "у Ольги", Anna for "auto Anny". The Polish endings are tried only in a Polish
+// query, because in other languages Jenny and Jenna are different people.
 func nominatives(query string, at, end int) (names []string) {
 	word := query[at:end]
 	if !lexicon.IsCapitalized(word) {
@@ -112,17 +118,20 @@ func nominatives(query string, at, end int) (names []string) {
 	return names
 }
 
-// isLowerCase is false for a script without case, as lexicon.IsCapitalized is.
+// isLowerCase reports whether a word begins with a lowercase letter. In a script without case, both it and
+// lexicon.IsCapitalized are false.
 func isLowerCase(word string) bool {
 	first, _ := utf8.DecodeRuneInString(word)
 	return unicode.IsLower(first)
 }
 
-// germanDeterminer leaves out the articles that are also words of other languages, such as "des" and "den".
+// germanDeterminer matches German articles and similar words. It omits those that are also words in other languages,
+// such as "des" and "den".
 var germanDeterminer = regexp.MustCompile(`(?i)^(der|die|das|dem|zu[mr]|(k?ein|welch)(e[mnrs]?)?)$`)
 
-// followsGermanDeterminer reports whether the next word is a common noun, which German capitalizes like a name. After a
-// comma, an article is a relative pronoun: "das Buch, das Lena mag".
+// followsGermanDeterminer reports whether the text before a word ends in a German determiner. The word is then a common
+// noun, which German capitalizes like a name. A determiner after a comma doesn't count, because it is a relative
+// pronoun: "das Buch, das Lena mag".
 func followsGermanDeterminer(before string) bool {
 	before = strings.TrimSuffix(before, " ")
 	space := strings.LastIndexByte(before, ' ')
@@ -141,21 +150,21 @@ func isAuxiliary(word string) bool {
 	return strings.EqualFold(word, "will") || strings.EqualFold(word, "may")
 }
 
-// marksOrdinaryWord reports whether a text ends in words that no person's name follows: "the bill", "how to mark",
-// "Which Python version".
+// marksOrdinaryWord reports whether the text before a word shows that the word isn't a person's name, as in "the bill",
+// "how to mark" and "Which Python version".
 func marksOrdinaryWord(before string) bool {
 	return strings.EqualFold(before, "which ") ||
 		slices.ContainsFunc([]string{"the ", "a ", "an ", "my ", "our ", "your ", "his ", "their ", "how to "},
 			func(words string) bool { return endsInWords(before, words) })
 }
 
-// endsInWords reports whether a text ends in a suffix that begins the text or follows a space.
+// endsInWords reports whether text ends with suffix, and the suffix starts at the beginning of text or after a space.
 func endsInWords(text, suffix string) bool {
 	rest, ends := strings.CutSuffix(text, suffix)
 	return ends && (rest == "" || strings.HasSuffix(rest, " "))
 }
 
-// possessive returns the length of the 's with which a text begins, or 0.
+// possessive returns the length in bytes of a leading "'s" in text, or 0 if there is none.
 func possessive(text string) int {
 	for _, ending := range []string{"'s", "’s"} {
 		if strings.HasPrefix(text, ending) {

@@ -8,31 +8,34 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// In a conversation, a few labels alternate. That holds in any language, but it isn't in the index, because it depends
-// on a turn's neighbours. So a search reads the passages around a few turns of a label.
+// In a conversation in any language, a few labels alternate: "Ana:", "Ben:", "Ana:". Each change of label is called an
+// exchange. The index can't record exchanges, because they depend on neighbouring snippets. So a search counts them by
+// reading the snippets around a few turns with the label.
 
 const (
-	// minExchanges is how often a speaker must take over from another label or hand over to one. A note in the middle of
-	// a chat does that twice.
+	// minExchanges is how often the label must change to or from a name before the name counts as a speaker. Two
+	// changes aren't enough, because a single labelled note in the middle of a chat causes two.
 	minExchanges = 3
 	// maxLines is how many lines of a snippet are looked at.
 	maxLines = 32
-	// surelySpokenTurns is the number of turns from which a label needn't be read if half of them are Spoken. Shards
-	// decide that by their own counts, so it is far above what the sum of all counts must show.
+	// If a label has at least surelySpokenTurns turns and half of them are Spoken, it is clearly a speaker, and its
+	// exchanges aren't counted. Each shard decides this from its own counts, so the threshold is far stricter than the
+	// one that candidate.speaks applies to the sum of all shards.
 	surelySpokenTurns = 16
 )
 
-// exchangesKey is the key of a word's exchanges among the counts. It is no term of the index.
+// exchangesKey returns the key under which the map of counts holds a name's exchanges. Unlike the other keys, it isn't
+// a term of the index.
 func exchangesKey(word string) string { return turnsTerm(word) + ":~" }
 
-// Passages calls more with consecutive snippets of a document, around some of those that have a term, until it returns
-// false. No snippet is in two passages.
+// Passages picks some snippets that contain a term, and calls more with the passage around each: a run of consecutive
+// snippets of one document. It stops when more returns false. No snippet is in two passages.
 type Passages func(term string, more func(snippets []string) bool) error
 
-// CountExchanges adds to the counts of Count how often each label that the query may name alternates with others.
-// These numbers add up over shards too.
+// CountExchanges counts, for each possible name in the query, how often that label alternates with other labels. It
+// adds the results to counts, which comes from Count. Like the other counts, they can be summed over shards.
 func CountExchanges(query string, counts map[string]int, passages Passages) error {
-	if len(counts) <= 1 { // no label has turns
+	if len(counts) <= 1 { // counts has at most AnyTurn, so no word of the query is a label
 		return nil
 	}
 	seen := map[string]bool{}
@@ -47,8 +50,8 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 		n := 0
 		err := passages(term, func(snippets []string) bool {
 			for run := range conversations(snippets...) {
-				// Headings alternate too: "Symptôme :", "Remède :". In lower case, the query's word may be such a
-				// noun, so somebody must also ask or exclaim.
+				// Headings alternate too: "Symptôme :", "Remède :". A query word in lower case may be such a noun, so
+				// the run then counts only if one of its turns sounds like speech.
 				if !isLowerCase(c.word) || slices.ContainsFunc(run, Turn.Spoken) {
 					n += exchanges(run, c.word)
 				}
@@ -65,8 +68,8 @@ func CountExchanges(query string, counts map[string]int, passages Passages) erro
 	return nil
 }
 
-// MayAlternate reports whether a snippet has a turn that can make its label count in CountExchanges. A label in
-// lower case, as in a glossary, never counts, so its neighbours needn't be read.
+// MayAlternate reports whether a snippet's neighbours are worth reading for CountExchanges. They are if the snippet has
+// a turn whose label isn't in lower case. Lowercase labels, as in a glossary, never count as speakers there.
 func MayAlternate(snippet string) bool {
 	for line := range firstLines([]string{snippet}) {
 		if t, ok := Cut(line); ok && !isLowerCase(t.Label) {
@@ -76,7 +79,8 @@ func MayAlternate(snippet string) bool {
 	return false
 }
 
-// talkersIn returns the words of the names that alternate in the lines of one snippet.
+// talkersIn returns the names of the speakers who take turns within one snippet, such as a transcript. A name of
+// several words is returned as separate words.
 func talkersIn(text string) (words []string) {
 	if strings.Count(text, "\n") < minExchanges {
 		return nil
@@ -93,7 +97,8 @@ func talkersIn(text string) (words []string) {
 	return words
 }
 
-// conversations yields the runs of consecutive lines that are turns and alternate. Empty lines don't end a run.
+// conversations yields each run of consecutive lines that are turns with alternating labels. Empty lines don't end a
+// run.
 func conversations(snippets ...string) iter.Seq[[]Turn] {
 	return func(yield func([]Turn) bool) {
 		var run []Turn
@@ -113,8 +118,8 @@ func conversations(snippets ...string) iter.Seq[[]Turn] {
 	}
 }
 
-// firstLines yields those of the first maxLines lines of each snippet that aren't empty. After a longer snippet, it
-// yields an empty line for the rest.
+// firstLines yields the first maxLines lines of each snippet, skipping empty lines. If a snippet has more lines, it
+// then yields "" to mark the gap.
 func firstLines(snippets []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, text := range snippets {
@@ -132,14 +137,15 @@ func firstLines(snippets []string) iter.Seq[string] {
 	}
 }
 
-// exchanges returns how often the label changes from or to a name in a run, or 0 if one side only asks.
+// exchanges returns how often the label changes to or from name in a run of turns. It returns 0 unless both that
+// speaker and another one make a statement.
 func exchanges(run []Turn, name string) (n int) {
-	// The labels of an FAQ alternate too, but one of them only asks. So both sides must tell something.
+	// The labels of an FAQ alternate too, but one of them only asks questions. So both sides must make a statement.
 	var nameTells, otherTells bool
 	for _, t := range run {
-		// Labels in lower case are the keys of a configuration or the topics of a changelog.
+		// Ignore labels in lower case, which are usually configuration keys or the topics of a changelog.
 		switch {
-		case isLowerCase(t.Label), t.IsQA(), !isSentence(t.Said), t.isBareQuestion(): // it counts for neither side
+		case isLowerCase(t.Label), t.IsQA(), !isSentence(t.Said), t.isBareQuestion(): // not a statement
 		case t.By(name):
 			nameTells = true
 		default:
@@ -157,8 +163,8 @@ func exchanges(run []Turn, name string) (n int) {
 	return n
 }
 
-// alternates reports whether the labels of a run come back, unlike those of a glossary, and whether most of its turns
-// are sentences, unlike the fields of a form, a recipe or a log.
+// alternates reports whether a run of turns looks like a conversation. Its labels must recur, which rules out a
+// glossary. And most turns must be sentences, which rules out the fields of a form, a recipe or a log.
 func alternates(run []Turn) bool {
 	if len(run) < 2 {
 		return false

@@ -15,10 +15,11 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/language/internal/langid"
 )
 
-// Count returns the document frequencies that Named needs, by term, without those that are 0.
-// If there are no turns, docFreq is called only once.
+// Count returns the document frequencies that Named needs, by term. It omits terms whose frequency is 0. If no snippet
+// is a turn, docFreq is called only once.
 func Count(query string, docFreq func(term string) (int, error)) (map[string]int, error) {
-	// Most collections have no turns, and nearly every query has a candidate, so the turns are counted first.
+	// Check for turns first, because that usually ends the work: most collections have no turns, whereas nearly every
+	// query has a word that may be a name.
 	turns, err := docFreq(AnyTurn)
 	if turns == 0 || err != nil {
 		return nil, err
@@ -26,13 +27,14 @@ func Count(query string, docFreq func(term string) (int, error)) (map[string]int
 	return count(candidates(norm.NFC.String(query)), turns, docFreq)
 }
 
-// count is Count for some candidates, given the number of turns.
+// count implements Count for a list of candidates. turns is the document frequency of AnyTurn.
 func count(list []candidate, turns int, docFreq func(term string) (int, error)) (_ map[string]int, err error) {
 	if len(list) == 0 || turns == 0 {
 		return nil, nil
 	}
 	counts := map[string]int{AnyTurn: turns}
-	// has looks a term up once. The first error ends all lookups.
+	// has reports whether any snippet has a term, and caches the frequency in counts. After an error, it looks up
+	// nothing more.
 	has := func(term string) bool {
 		if _, known := counts[term]; !known && err == nil {
 			counts[term], err = docFreq(term)
@@ -44,7 +46,7 @@ func count(list []candidate, turns int, docFreq func(term string) (int, error)) 
 		if !mayBeLabel || !has(turnsTerm(c.word)) {
 			continue
 		}
-		if has(spokenTerm(c.word)) { // a question is spoken too
+		if has(spokenTerm(c.word)) { // every question is Spoken, so without spoken turns there are no questions
 			has(questionTerm(c.word))
 		}
 		if !c.hasCase() {
@@ -64,15 +66,17 @@ func (c candidate) hasCase() bool {
 	return unicode.SimpleFold(first) != first
 }
 
-// speaks reports whether a candidate is a speaker. labels.txt can't list every label that isn't a person. A label that
-// alternates with others is one. Otherwise it must show two of three signs, because many headings show one.
+// speaks reports whether a candidate is a speaker rather than a heading, since labels.txt can't list all headings. A
+// label that only asks questions, as in an FAQ, is not a speaker. A label that alternates with others is one. Any other
+// label needs two of three signs, because many headings show one: it is repeated, its turns sound like speech, or it is
+// prominent (it looks like a name and labels a tenth of the snippets).
 func (c candidate) speaks(counts map[string]int, snippets int64) bool {
 	turns := counts[turnsTerm(c.word)]
 	if turns == 0 {
 		return false
 	}
 	repeated := turns > 1
-	if repeated && onlyAsk(turns, counts[questionTerm(c.word)]) { // "Pregunta:"
+	if repeated && onlyAsk(turns, counts[questionTerm(c.word)]) { // an FAQ's label, such as "Pregunta:"
 		return false
 	}
 	if counts[exchangesKey(c.word)] >= minExchanges {
@@ -87,11 +91,12 @@ func (c candidate) speaks(counts map[string]int, snippets int64) bool {
 	return spoken && prominent
 }
 
-// onlyAsk reports whether nearly all of some turns are bare questions, as those of an FAQ are.
+// onlyAsk reports whether at least 90 % of the turns are bare questions, as with the "Question:" label of an FAQ.
 func onlyAsk(turns, questions int) bool { return 10*questions >= 9*turns }
 
-// isAmongTalkers stands in for the capital letter that tells a name from a noun: the label has three turns or more,
-// and the other labels both ask and tell. Notes have hardly any questions, and the other label of an FAQ nothing else.
+// isAmongTalkers guesses whether a label is a name in a script that has no capital letters to show it. The label must
+// have at least three turns, and the other labels' turns must mix questions and statements. That rules out notes, which
+// have hardly any questions, and an FAQ, whose other label has only questions.
 func (c candidate) isAmongTalkers(counts map[string]int) bool {
 	own := counts[turnsTerm(c.word)]
 	turns := counts[AnyTurn] - own
@@ -99,25 +104,26 @@ func (c candidate) isAmongTalkers(counts map[string]int) bool {
 	return own >= 3 && 10*questions >= turns && !onlyAsk(turns, questions)
 }
 
-// Speaks reports whether a label is that of a speaker, by the signs that need no other snippet to be read. snippets
-// is the number of snippets among which docFreq counts.
+// Speaks reports whether a label names a speaker. It judges only by document frequencies, and reads no snippets.
+// snippets is the total number of snippets that docFreq covers.
 func Speaks(label string, snippets int64, docFreq func(term string) (int, error)) (bool, error) {
-	for _, word := range Words(label) { // the first word stands for the label
+	for _, word := range Words(label) { // only the label's first word is checked
 		c := candidate{word: word, capitalized: word != strings.ToLower(word)}
 		turns, err := docFreq(AnyTurn)
 		if err != nil {
 			return false, err
 		}
 		counts, err := count([]candidate{c}, turns, docFreq)
-		// No query has marked this label as a name, so a frequent heading must not be enough.
+		// Be stricter than Named, because here no query has used the label as a name. A heading must not pass just by
+		// being frequent.
 		talks := counts[turnsTerm(word)] >= 3 && counts[spokenTerm(word)] > 0
 		return talks && c.speaks(counts, snippets), err
 	}
 	return false, nil
 }
 
-// Named returns the speakers that a query names, as it writes them but without case endings, and the query without
-// their names. counts are those of Count and CountExchanges, and snippets is the number of searched snippets.
+// Named returns the speakers that a query names, spelled as in the query but without case endings. rest is the query
+// without these names. counts comes from Count and CountExchanges, and snippets is the number of searched snippets.
 func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
 	if len(counts) == 0 {
 		return nil, query
@@ -134,7 +140,7 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 		if !c.speaks(counts, snippets) {
 			continue
 		}
-		if slices.Contains(strings.Fields(dates.Words(query)), query[c.at:c.end]) { // "in May"
+		if slices.Contains(strings.Fields(dates.Words(query)), query[c.at:c.end]) { // the word is a date: "in May"
 			continue
 		}
 		between := query[nameEnd:c.at]
@@ -162,8 +168,8 @@ func Named(query string, counts map[string]int, snippets int64) (speakers []stri
 
 var capitalI = regexp.MustCompile(`(^| )I\b`)
 
-// foreignI matches "I" in the languages in which it is a word that few others have. 我 is also "me", so it must
-// begin the query, and not as a part of "I want to know".
+// foreignI matches the pronoun "I" in other languages than English, where the word is distinctive enough. The Chinese 我
+// also means "me", so it counts only at the start of the query, and not in openings such as "I want to know".
 var foreignI = regexp.MustCompile(`(^| )(ich|yo|я|내가|제가|أنا) |(^| )j['’]|^我[^想要]|[私僕][はが]`)
 
 // IsAboutAsker reports whether a query has "I" or "my", other than in a polite opening. Then the answer may be the

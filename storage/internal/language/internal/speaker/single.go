@@ -6,10 +6,11 @@ import (
 	"unicode"
 )
 
-// chatRoles are the roles that show a conversation by themselves. Documents begin with the others too: "Patient:".
+// chatRoles are the labels that are enough to prove that a snippet is part of a conversation. Other roles, such as
+// "Patient:", also begin ordinary documents.
 var chatRoles = []string{"user", "assistant", "human", "ai", "bot", "chatbot", "assistent", "用户", "助手", "アシスタント"}
 
-// HasChatRole reports whether the label is that of a party to a chat with an assistant.
+// HasChatRole reports whether the label is a role in a chat with an assistant, such as "User" or "Assistant".
 func (t Turn) HasChatRole() bool {
 	return slices.ContainsFunc(chatRoles, func(role string) bool { return strings.EqualFold(role, t.Label) })
 }
@@ -22,7 +23,8 @@ func CutSingle(text string) (t Turn, ok bool) {
 	}
 	_, later, _ := strings.Cut(t.Said, "\n")
 	for line := range strings.Lines(later) {
-		// A reply has labels too, in lists and in bold type. The labels of a transcript are all formatted alike.
+		// A single reply may contain labels too, in list items or in bold. A transcript formats all its labels alike,
+		// so only a line with the same markup as the first line can be another turn.
 		if markup(line) != markup(text) || !strings.Contains(line, ":") && !strings.Contains(line, "：") {
 			continue
 		}
@@ -33,8 +35,8 @@ func CutSingle(text string) (t Turn, ok bool) {
 	return t, true
 }
 
-// hasInlineTurn reports whether a later sentence begins with the turn's own label or a role of a chat, as in a
-// transcript without line breaks.
+// hasInlineTurn reports whether another turn begins in the middle of a line, as in a transcript without line breaks. It
+// looks for a sentence that begins with this turn's label or with one of chatRoles.
 func (t Turn) hasInlineTurn() bool {
 	for piece := range strings.SplitAfterSeq(t.Said, ": ") {
 		before, hasColon := strings.CutSuffix(piece, ": ")
@@ -47,7 +49,8 @@ func (t Turn) hasInlineTurn() bool {
 	return false
 }
 
-// markup returns the first character of a line if it is ASCII and no letter, and otherwise 0.
+// markup returns a line's first character if it may be formatting, such as "*" or "-": any ASCII character but a
+// letter. Otherwise it returns 0.
 func markup(line string) byte {
 	if c := line[0]; c <= unicode.MaxASCII && !unicode.IsLetter(rune(c)) {
 		return c
@@ -55,8 +58,8 @@ func markup(line string) byte {
 	return 0
 }
 
-// follows reports whether a labelled line is a further turn after the first of its snippet, and not a part of that
-// turn: a key in some code, "Day 2: Rome.", or "Weight: 5 kg".
+// follows reports whether t, a later labelled line in the snippet that begins with the turn first, is a new turn. It is
+// false for a line that only belongs to the first turn's text, such as a key in code, "Day 2: Rome." or "Weight: 5 kg".
 func (t Turn) follows(first Turn) bool {
 	if t.Label == first.Label || t.HasChatRole() {
 		return true
@@ -66,8 +69,8 @@ func (t Turn) follows(first Turn) bool {
 	return alike && (t.Spoken() || !first.HasChatRole() || strings.EqualFold(first.Label, "user") && isSentence(t.Said))
 }
 
-// IsConversation reports whether consecutive snippets show a conversation: one has a role of a chat, or replies to
-// another label's question, or has a label that comes back after another one.
+// IsConversation reports whether consecutive snippets are a conversation. Any of three signs is enough: a label is one
+// of chatRoles, a turn follows a question with a different label, or a label recurs after a different one.
 func IsConversation(snippets []string) bool {
 	var turns []Turn
 	for _, text := range snippets {

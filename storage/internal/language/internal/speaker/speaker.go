@@ -31,27 +31,29 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// The limits of a label, without a time before it or a remark in parentheses after it, and of all of these together.
+// maxLabelWords limits the label itself. maxPrefixBytes limits everything up to the colon, including a time before the
+// label and a remark in parentheses after it.
 const (
 	maxLabelWords  = 3
 	maxPrefixBytes = 80
 )
 
-// Without spaces, only its length tells a name from the beginning of a sentence. Names in Chinese characters are the
-// shortest.
+// The maximum length of a name in a script without spaces, where only the length distinguishes a name from the
+// beginning of a sentence. Names in Chinese characters (Han) have a lower limit.
 const (
 	maxUnspacedRunes = 12
 	maxHanRunes      = 5
 )
 
-// Turn is a snippet with a label.
+// Turn is a snippet that begins with a speaker's label, as in "Ana: Yes, last week".
 type Turn struct {
 	// Label is a name, or a role such as "Assistant". Said is the rest of the snippet.
 	Label, Said string
 }
 
-// Cut splits a turn. ok is false if the text has no label, or one such as "Note" that isn't a speaker. The label may
-// follow a time in square brackets, may be bold, and may be followed by a remark in parentheses.
+// Cut splits a turn into its label and what is said. ok is false if the text has no label, or a label such as "Note"
+// that isn't a speaker. The label may follow a time in square brackets, may be bold, and may be followed by a remark in
+// parentheses.
 func Cut(text string) (t Turn, ok bool) {
 	head := text[:min(len(text), maxPrefixBytes)]
 	from := 0
@@ -104,7 +106,8 @@ func isUnspaced(text string) bool {
 	return lexicon.Unspaced(first)
 }
 
-// isLabel reports whether a text is a single word or a few capitalized ones, none of which is a heading.
+// isLabel reports whether a text can be a speaker's label: a single word or a few capitalized words, none of which is a
+// heading such as "Note".
 func isLabel(label string) bool {
 	words := 0
 	for word := range strings.SplitSeq(label, " ") {
@@ -135,7 +138,8 @@ func isShortAsName(word string) bool {
 	return han <= maxHanRunes && utf8.RuneCountInString(word) <= maxUnspacedRunes
 }
 
-// containsHeading reports whether a word in a script without spaces is a compound with a heading, as 注意事项 is.
+// containsHeading reports whether a word in a script without spaces contains a two-character heading from labels.txt,
+// as 注意事项 does.
 func containsHeading(word string) bool {
 	for bigram := range Tokens(word) {
 		if kindOf(bigram) == heading {
@@ -149,7 +153,7 @@ func notInLabel(r rune) bool { return !inWord(r) && !strings.ContainsRune(".-'�
 
 func inWord(r rune) bool {
 	if r < utf8.RuneSelf {
-		lower := r | 0x20 // for a letter
+		lower := r | 0x20 // converts an ASCII letter to lower case
 		return 'a' <= lower && lower <= 'z' || '0' <= r && r <= '9' || r == '_'
 	}
 	return unicode.IsLetter(r) || unicode.IsMark(r)
@@ -186,7 +190,7 @@ func firstRunes(text string, n int) string {
 	return text
 }
 
-// occurrences yields where a word of a name begins and ends in a text.
+// occurrences yields the start and end offsets of each place in text where a word of name occurs.
 func occurrences(text, name string) iter.Seq2[int, int] {
 	return func(yield func(from, to int) bool) {
 		for at, word := range Words(text) {
@@ -212,15 +216,15 @@ type kind uint8
 
 const (
 	name    kind = iota
-	role         // a party to a conversation, whose word also has its ordinary meaning in queries
+	role         // a party to a conversation, such as "Patient"; in a query, the word isn't taken as a name
 	qa           // a role that marks a question or an answer
-	heading      // says what kind of text follows
+	heading      // a word such as "Note", which says what kind of text follows
 )
 
 //go:embed labels.txt
 var labelsFile string
 
-// kinds has the words that are no names. The map is read-only.
+// kinds maps the words in labels.txt, which aren't names, to their kinds. The map is read-only.
 var kinds = sync.OnceValue(func() map[string]kind {
 	all := map[string]kind{}
 	for _, section := range strings.Split(labelsFile, "\n[")[1:] {
@@ -243,7 +247,8 @@ var kinds = sync.OnceValue(func() map[string]kind {
 })
 
 func kindOf(word string) kind {
-	var lower [16]byte // no listed word in ASCII is longer, and this saves an allocation for each turn
+	// A fixed buffer saves an allocation for each turn. No ASCII word in labels.txt is longer.
+	var lower [16]byte
 	for i := range len(word) {
 		if word[i] >= utf8.RuneSelf {
 			return kinds()[strings.ToLower(word)]
@@ -280,7 +285,7 @@ func (t Turn) By(name string) bool {
 	return true
 }
 
-// FollowedBy reports whether a later line of the snippet is a turn by a name, as in a passage of a transcript.
+// FollowedBy reports whether a later line of the same snippet is a turn by the named speaker, as in a transcript.
 func (t Turn) FollowedBy(name string) bool {
 	_, later, _ := strings.Cut(t.Said, "\n")
 	for line := range strings.Lines(later) {
@@ -291,15 +296,16 @@ func (t Turn) FollowedBy(name string) bool {
 	return false
 }
 
-// IsQA reports whether the label marks a question or an answer. An FAQ has such labels as well as an interview, and it
-// sounds like speech too. Alphabets abbreviate them to one letter: "F:", "P:". One Chinese character may be a name.
+// IsQA reports whether the label marks a question or an answer. Such a label doesn't prove a conversation, because FAQs
+// use these labels just as interviews do, and also sound like speech. Any single letter counts as an abbreviation of
+// one ("F:", "P:"), but a single Chinese character doesn't, because it may be a name.
 func (t Turn) IsQA() bool {
 	isLetter := utf8.RuneCountInString(t.Label) == 1 && !isUnspaced(t.Label)
 	return isLetter || kindOf(t.Label) == qa
 }
 
-// Spoken reports whether the turn sounds like speech: it asks, exclaims, or has the first or second person in English.
-// Most turns of a conversation do, and few notes or definitions with a label.
+// Spoken reports whether the turn sounds like speech: it has a question mark, an exclamation mark, or an English
+// pronoun such as "I" or "you". Most turns of a conversation do, but few labelled notes or definitions.
 func (t Turn) Spoken() bool {
 	exclaims := strings.Contains(t.Said, "!") || strings.Contains(t.Said, "！")
 	return exclaims || Asks(t.Said) || t.hasPronoun()
@@ -307,8 +313,8 @@ func (t Turn) Spoken() bool {
 
 func (t Turn) hasPronoun() bool { return HasFirstPerson(t.Said) || hasSecondPerson(t.Said) }
 
-// isBareQuestion reports whether the turn begins with a question, and has no other sign of speech. All questions of an
-// FAQ do.
+// isBareQuestion reports whether the turn begins with a question and has no pronoun such as "I" or "you". That is
+// typical of the questions in an FAQ.
 func (t Turn) isBareQuestion() bool {
 	for sentence := range Sentences(t.Said) {
 		return Asks(sentence) && !t.hasPronoun()
@@ -316,9 +322,12 @@ func (t Turn) isBareQuestion() bool {
 	return false
 }
 
-// Mentions reports whether what is said has a word of a name, other than to address that person.
+// Mentions reports whether the turn's text talks about the named person. Any word of the name counts, unless it only
+// addresses the person, as in "Lena, komm!"
 func (t Turn) Mentions(name string) bool {
-	// A fact may set a name off with a comma too: "Patient: Ana, allergic to nuts". In English, Spoken tells them apart.
+	// Commas around a name don't always mean that the person is addressed: "Patient: Ana, allergic to nuts" is a fact.
+	// So look for an address only in a full sentence by a named speaker. English needs no such test, because there
+	// Spoken distinguishes speech from facts.
 	mayAddress := t.Label != "" && !t.HasRole() && endsSentence(t.Said) && !langid.IsEnglish(t.Said)
 	for from, to := range occurrences(t.Said, name) {
 		if !mayAddress || !isAddress(t.Said[:from], t.Said[to:]) {

@@ -89,7 +89,7 @@ func named(t *testing.T, query string, docs ...[]string) string {
 	return fmt.Sprintf("%q %s", speakers, rest)
 }
 
-// apart makes a document of each snippet.
+// apart puts each snippet into a document of its own.
 func apart(snippets []string) [][]string { return slices.Collect(slices.Chunk(snippets, 1)) }
 
 func TestNamed(t *testing.T) {
@@ -136,7 +136,7 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// notes are so many that no label is prominent among them.
+// notes are unlabelled snippets, enough of them that no label reaches the share at which it counts as prominent.
 var notes = slices.Repeat([]string{"Regal 7"}, 100)
 
 func TestATurnIsByANameWithoutItsAccents(t *testing.T) {
@@ -179,7 +179,7 @@ func TestLabelsThatAlternateAreSpeakers(t *testing.T) {
 		{chat: "Jonas: Ja.|Andrea: Nein.|Jonas: Gut.|Andrea: Fein.", query: "Wo wohnt Andreas jetzt?"},
 		// A query without capitals.
 		{"Jonas: Kochst du?|Lena: Nein.|Jonas: Schade.|Lena: Stimmt.", "was isst lena", `["lena"] was isst`},
-		// These labels alternate too.
+		// These labels alternate too, but aren't speakers.
 		{chat: "Symptôme : Lent.|Remède : Attendre.|Symptôme : Plein.|Remède : Vider.", query: "le symptôme lent"},
 		{chat: "Objaw: Wolno.|Rada: Czekać.|Objaw: Pełno.|Rada: Usunąć.", query: "jaka rada na ten objaw?"},
 		{chat: "Vorteil: Billig.|Nachteil: Laut.|Vorteil: Neu.|Nachteil: Groß.", query: "Welchen Nachteil hat Gas?"},

@@ -16,7 +16,8 @@ func Sentences(text string) iter.Seq[string] {
 		from := 0
 		var previous rune
 		for i, r := range text {
-			// The full stops of Chinese and Japanese need no space after them, and no other is used within a word.
+			// ASCII punctuation ends a sentence only before a space, because it also occurs within words. Other
+			// scripts' marks don't occur there, and Chinese and Japanese put no space after them.
 			afterSentence := isTerminal(previous) && (r == ' ' || previous >= utf8.RuneSelf && !isTerminal(r))
 			previous = r
 			if r == '\n' || afterSentence {
@@ -40,10 +41,11 @@ func isTerminal(r rune) bool {
 	return unicode.Is(unicode.Sentence_Terminal, r)
 }
 
-// endsSentence reports whether a text ends as a sentence does, and not as a value or a list. Thai has no mark for that.
+// endsSentence reports whether a text ends in a sentence's punctuation, unlike a value or a list. Thai has no such
+// punctuation, so any Thai text counts.
 func endsSentence(text string) bool {
 	last, _ := utf8.DecodeLastRuneInString(strings.TrimRightFunc(text, func(r rune) bool {
-		return unicode.In(r, unicode.White_Space, unicode.Quotation_Mark, unicode.So) // So has the emoji
+		return unicode.In(r, unicode.White_Space, unicode.Quotation_Mark, unicode.So) // category So includes emoji
 	}))
 	return isTerminal(last) || last == '…' || unicode.Is(unicode.Thai, last)
 }
@@ -51,8 +53,9 @@ func endsSentence(text string) bool {
 // minMessageTokens is the length from which a text without a full stop passes for a sentence.
 const minMessageTokens = 4
 
-// isSentence reports whether a text is a sentence, and not a value or a list. Messages in a chat often have no full
-// stop, so some words without digits and commas count too. English doesn't need that guess: it has pronouns to go by.
+// isSentence reports whether a text is a sentence rather than a value or a list. Chat messages often lack a full stop,
+// so a text also counts if it has at least minMessageTokens tokens and no digits or commas. That guess isn't made for
+// English, where pronouns already identify speech.
 func isSentence(text string) bool {
 	if endsSentence(text) {
 		return true
@@ -69,10 +72,11 @@ func isSentence(text string) bool {
 
 const commas = ",，、،"
 
-// maxHonorificRunes is the length of what may follow a name without a space: さん, 씨, 先生.
+// maxHonorificRunes is the maximum length of an honorific that follows a name without a space: さん, 씨, 先生.
 const maxHonorificRunes = 3
 
-// isAddress reports whether a name between two texts is a clause of its own: "Lena, komm!", "Komm, Lena."
+// isAddress reports whether a name is set off by punctuation, as when the person is addressed: "Lena, komm!", "Komm,
+// Lena." before and after are the text on each side of the name.
 func isAddress(before, after string) bool {
 	honorific := firstRunes(after, maxHonorificRunes)
 	after = after[len(honorific)-len(strings.TrimLeftFunc(honorific, lexicon.Unspaced)):]
@@ -101,7 +105,8 @@ func HasFirstPerson(text string) bool {
 	return false
 }
 
-// Concerns reports whether a sentence is about somebody: it has "you", or the name other than as a form of address.
+// Concerns reports whether a sentence is about the named person: it contains "you", or uses the name other than to
+// address the person.
 func Concerns(sentence, name string) bool {
 	for from, to := range occurrences(sentence, name) {
 		if !strings.HasSuffix(sentence[:from], ", ") && !isAddress(sentence[:from], sentence[to:]) {

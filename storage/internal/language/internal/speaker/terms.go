@@ -8,11 +8,11 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// No analyzer makes a term that begins with a colon.
+// These terms begin with a colon, so they can't collide with the terms that analyzers make from words.
 const (
-	// AnyTurn is the term of all turns.
+	// AnyTurn is the index term that every turn has.
 	AnyTurn = ":"
-	// AnyQuestion is the term of the turns that are bare questions.
+	// AnyQuestion is the index term that a turn has if it is a bare question (see Turn.isBareQuestion).
 	AnyQuestion = "::?"
 )
 
@@ -29,18 +29,19 @@ func isSameName(a, b string) bool {
 
 func isASCII(word string) bool { return utf8.RuneCountInString(word) == len(word) }
 
-// turnsTerm is the term of the turns that have a word in their label. spokenTerm is that of the Spoken ones of these,
-// and questionTerm that of the bare questions.
+// turnsTerm returns the index term of every turn whose label contains word. Such a turn also has spokenTerm if it is
+// Spoken, and questionTerm if it is a bare question.
 func turnsTerm(word string) string    { return ":" + foldName(word) }
 func spokenTerm(word string) string   { return turnsTerm(word) + ":" }
 func questionTerm(word string) string { return turnsTerm(word) + ":?" }
 
-// prefixTerm is the term of the labels that begin like a word in a script without spaces. A name may be anywhere in a
-// query in such a script, and this term rules out most offsets with one lookup each.
+// prefixTerm returns the index term of the labels that begin with the same two characters as word. It is for scripts
+// without spaces, in which a name may start at any offset of a query. One lookup of this term usually rules out all
+// names at an offset.
 func prefixTerm(word string) string { return ":" + firstRunes(word, 2) + ":*" }
 
-// Terms returns the extra terms of a snippet for the text index. They depend on no other snippet, so an index is the
-// same however its document was written.
+// Terms returns the extra index terms of a snippet that is a turn, and otherwise nil. They depend on no other snippet,
+// so the index is the same whether a document was written at once or snippet by snippet.
 func Terms(text string) []string {
 	t, ok := Cut(text)
 	if !ok {
@@ -53,7 +54,7 @@ func Terms(text string) []string {
 	if isQuestion {
 		terms = append(terms, AnyQuestion)
 	}
-	if !t.HasRole() { // a query never names a role as its speaker: see candidates
+	if !t.HasRole() { // a role needs no terms, because candidates never takes a role for a speaker's name
 		for _, word := range Words(t.Label) {
 			terms = appendLabelTerms(terms, word)
 			if spoken {
@@ -64,7 +65,7 @@ func Terms(text string) []string {
 			}
 		}
 	}
-	// A whole conversation in one snippet counts for each of its speakers.
+	// If the snippet holds a whole conversation, index it as a turn of each of its speakers.
 	for _, word := range talkers {
 		if !slices.Contains(terms, turnsTerm(word)) {
 			terms = appendLabelTerms(terms, word)

@@ -21,16 +21,17 @@ import (
 	"unicode"
 )
 
-// handledInCode are English, and the languages that number their months: see english.go and numbered.go.
+// handledInCode lists the languages that months.txt leaves out: English (see english.go), and the languages that number
+// their months (see numbered.go).
 var handledInCode = []string{"en", "ja", "ko", "yue", "zh"}
 
 // calendar is the Gregorian calendar of a locale.
 type calendar struct {
-	// Months has the names by context, width and number. The context "format" is that within a date, where many
-	// languages use the genitive.
+	// Months holds the names of the months by context, width and number. The context "format" has the form used inside
+	// a date, which is the genitive in many languages.
 	Months      map[string]map[string]map[string]string
 	DateFormats struct{ Long string }
-	// Some of the AvailableFormats are objects, but not those that are used here.
+	// The values have type any because some are JSON objects. The formats that are used here are strings.
 	DateTimeFormats struct{ AvailableFormats map[string]any }
 }
 
@@ -88,7 +89,7 @@ func readJSON(file string, into any) error {
 	return nil
 }
 
-// readCalendars returns the calendar of a language, followed by those of its regions and scripts.
+// readCalendars returns a language's base calendar, followed by the calendars of its regional and script variants.
 func readCalendars(dir, code string) ([]calendar, error) {
 	regions, err := filepath.Glob(filepath.Join(dir, code+"-*"))
 	if err != nil {
@@ -189,7 +190,7 @@ type yearField struct {
 	Future      map[string]string `json:"relativeTime-type-future"`
 }
 
-// printYears prints the lines of a section that relative.go uses.
+// printYears prints a language's words for "year", "this year", "last year" and "next year", which relative.go uses.
 func printYears(dir, code string) error {
 	var file struct {
 		Main map[string]struct {
@@ -200,7 +201,8 @@ func printYears(dir, code string) error {
 		return err
 	}
 	year := file.Main[code].Dates.Fields.Year
-	// CLDR doesn't list the forms of the noun, but it is what the phrases for the past and the future share.
+	// CLDR doesn't list the inflected forms of "year". Take them from the longest word that a past and a future phrase
+	// share: "vor {0} Jahren" and "in {0} Jahren" give "jahren".
 	nouns := []string{strings.ToLower(year.DisplayName), longestSharedWord(year.Last, year.Next)}
 	for category, past := range year.Past {
 		nouns = append(nouns, longestSharedWord(past, year.Future[category]))
