@@ -75,6 +75,14 @@ func (b *inbox) tellCommit(c namedCommit) {
 	b.commits <- c
 }
 
+// maxLeaderSilence is how long after the leader's last request this node still grants withheld commits. That is a third
+// of the heartbeat timeout, so the grants put off an election by no more than that.
+func (b *inbox) maxLeaderSilence() time.Duration { return b.o.Timeout / 6 }
+
+// maxAppendDelay is how long an append may wait for the state machine. The rest of the request's timeout is left for
+// storing the entries and answering.
+func (b *inbox) maxAppendDelay() time.Duration { return b.o.Timeout / 3 }
+
 // run passes requests to Raft until the context ends.
 func (b *inbox) run(ctx context.Context) {
 	b.quiet = time.NewTimer(askCommitAfter)
@@ -105,13 +113,13 @@ func (b *inbox) run(ctx context.Context) {
 			if b.last.uncommitted() {
 				b.quiet.Reset(askCommitAfter)
 			}
-			if b.last.repeat(commit) != nil {
+			if b.last.raiseCommit(commit) {
 				b.grantCommit(ctx)
 			}
 		}
 		// Raft takes each request as a sign of life. So if the leader has fallen silent, repeating its request would
 		// put off the election.
-		if b.withholdsCommit() && time.Since(b.heard) < b.o.Timeout/6 {
+		if b.withholdsCommit() && time.Since(b.heard) < b.maxLeaderSilence() {
 			b.grantCommit(ctx)
 		}
 	}
@@ -131,7 +139,7 @@ func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
 		b.passDelayed(ctx) // its sender has given up, or has been replaced
 		if b.window.isBacklogged() {
 			b.delayed = new(rpc)
-			b.overdue = time.After(b.o.Timeout / 3)
+			b.overdue = time.After(b.maxAppendDelay())
 			return
 		}
 	}
@@ -270,15 +278,12 @@ func (l *lastAppend) pass(a *raft.AppendEntriesRequest) {
 // uncommitted reports whether Raft has entries that it doesn't know to be committed.
 func (l *lastAppend) uncommitted() bool { return l.request.LeaderCommitIndex < l.request.PrevLogEntry }
 
-// repeat returns a request with a new commit index, or nil if it wouldn't tell Raft anything new.
-func (l *lastAppend) repeat(c namedCommit) *raft.AppendEntriesRequest {
+// raiseCommit records the commit index that a read has brought, and reports whether the commit index of l.request has
+// risen. If so, inbox.grantCommit has news for Raft.
+func (l *lastAppend) raiseCommit(c namedCommit) bool {
 	l.commit = c
 	l.read = time.Now()
 	before := l.request.LeaderCommitIndex
-	request := l.request
-	l.pass(&request)
-	if request.LeaderCommitIndex == before {
-		return nil
-	}
-	return &request
+	l.pass(new(l.request))
+	return l.request.LeaderCommitIndex > before
 }

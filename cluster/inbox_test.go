@@ -33,19 +33,19 @@ func TestNoMoreIsCommittedThanTheLeaderSaid(t *testing.T) {
 		var late lastAppend
 		late.pass(sent())
 		late.pass(&raft.AppendEntriesRequest{Term: 3}) // a heartbeat names no entry
-		got := late.repeat(c.news)
-		switch {
-		case (got == nil) != (c.after == none):
+		raised := late.raiseCommit(c.news)
+		switch got := late.request; {
+		case raised != (c.after != none):
 			t.Errorf("%s: the request is %+v", c.name, got)
-		case got != nil && (got.LeaderCommitIndex != c.after || got.Term != 3 || got.PrevLogEntry != 8 || got.PrevLogTerm != 3 || len(got.Entries) > 0):
+		case raised && (got.LeaderCommitIndex != c.after || got.Term != 3 || got.PrevLogEntry != 8 || got.PrevLogTerm != 3 || len(got.Entries) > 0):
 			t.Errorf("%s: the request is %+v", c.name, got)
 		}
-		if again := late.repeat(c.news); again != nil {
+		if late.raiseCommit(c.news) {
 			t.Errorf("%s: Raft gets the same news twice", c.name)
 		}
 		var early lastAppend
-		if got := early.repeat(c.news); got != nil {
-			t.Errorf("%s: a request before the leader sent one: %+v", c.name, got)
+		if early.raiseCommit(c.news) {
+			t.Errorf("%s: a request before the leader sent one: %+v", c.name, early.request)
 		}
 		request := sent()
 		early.pass(request)
@@ -91,7 +91,7 @@ func TestCommitsAreHeldBackUnlessReadsNeedThem(t *testing.T) {
 		if send() {
 			t.Error("a commit index was held back for too long")
 		}
-		if l.repeat(namedCommit{index: last, term: 3}) == nil || send() {
+		if !l.raiseCommit(namedCommit{index: last, term: 3}) || send() {
 			t.Error("a commit index was held back during reads")
 		}
 	})
