@@ -20,7 +20,7 @@ type turnSource interface {
 // lengthWeight returns the factor for the length of a hit. It is 1 for anything but a long turn.
 func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 	source, ok := r.Source.(turnSource)
-	if !ok || !r.weighsLengths() {
+	if !ok || !WeighsLengths(r.Search) {
 		return 1, nil
 	}
 	words, err := source.LongTurnWords(hit)
@@ -29,8 +29,6 @@ func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 	}
 	return max(shortTurnWords/float64(words), minLengthWeight), nil
 }
-
-func (r *Ranking) weighsLengths() bool { return r.Search.Understand && r.fusesRelative() }
 
 // preferShortTurns weights sorted hits by their lengths, scales the scores so that the best is 1, and sorts the hits.
 //

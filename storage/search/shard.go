@@ -234,7 +234,7 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 			}
 			candidate.Traits |= traits
 		}
-		if x.q.Understand && x.q.Mode == snippet.Hybrid && x.q.Fusion == snippet.Relative {
+		if rank.WeighsLengths(x.q) {
 			if candidate.LongTurnWords, err = (ranked{x}).LongTurnWords(hit); err != nil {
 				return nil, err
 			}
