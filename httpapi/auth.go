@@ -106,10 +106,8 @@ func (x *exchange) awaitTokens() error {
 		return query.Waited(newest, err)
 	}
 	v.Close()
-	if refresher, ok := x.s.backend.(tokenRefresher); ok { // the view covers only the tokens of this node's shard
-		if err := refresher.RefreshTokens(ctx); err != nil {
-			return query.Waited(newest, err)
-		}
+	if err := x.s.backend.RefreshTokens(ctx); err != nil { // the view covers only the tokens of this node's shard
+		return query.Waited(newest, err)
 	}
 	return nil
 }

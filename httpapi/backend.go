@@ -62,27 +62,6 @@ type Backend interface {
 	Tokens() []*command.Token
 }
 
-// defaultQuotaSource is a Backend that knows the quota of the collections that owners create. The result is nil if
-// there is none.
-type defaultQuotaSource interface {
-	DefaultQuota() *command.Quota
-}
-
-// tokenRefresher is a Backend whose tokens may be a copy of those in another shard. RefreshTokens updates the copy.
-type tokenRefresher interface {
-	RefreshTokens(context.Context) error
-}
-
-// formatLeveler is a Backend that knows the format level of this node's shard.
-type formatLeveler interface {
-	FormatLevel() uint32
-}
-
-// levelChecker is a Backend that knows whether all shards have reached a format level.
-type levelChecker interface {
-	RequireLevel(ctx context.Context, level uint32) error
-}
-
 // Embedders are the models that make vectors of texts.
 type Embedders interface {
 	Names() []string
@@ -134,9 +113,7 @@ type shardTotaler interface {
 }
 
 // shardCounter is a View that can span several shards. DataShards returns how many of them store documents.
-type shardCounter interface {
-	DataShards() int
-}
+type shardCounter interface{ DataShards() int }
 
 // Admin is what the routes of the cluster need of a node.
 type Admin interface {

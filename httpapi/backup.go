@@ -38,17 +38,9 @@ func startBackup(c *call) (*reply, error) {
 	return &reply{status: status, body: task}, nil
 }
 
-// backupScheduler is an Admin whose settings may name a backup store. Scheduled returns its URL, or "".
-type backupScheduler interface {
-	Scheduled() string
-}
-
 // defaultStore returns the store for a request that names none.
 func (c *call) defaultStore() (string, error) {
-	store := ""
-	if scheduler, ok := c.s.admin.(backupScheduler); ok {
-		store = scheduler.Scheduled()
-	}
+	store := c.s.admin.Scheduled()
 	if store == "" {
 		return "", apierr.Field("to", "is missing, and the settings of node %s have no backup section. "+
 			"Give the URL of the store, such as file:///mnt/backups", c.s.admin.Identity().NodeID)

@@ -20,15 +20,7 @@ const maxRateLimits = 1_000
 // getLimits answers the limits that this node applies. The view is only there to
 // wait for the consistency: it lets a client see the limits that it has just set.
 func getLimits(c *call, _ View) (*reply, error) {
-	return &reply{status: http.StatusOK, body: renderLimits(c.s.backend.Limits(), c.s.defaultQuota())}, nil
-}
-
-// defaultQuota returns the quota of the collections that owners create, or nil.
-func (s *service) defaultQuota() *command.Quota {
-	if b, ok := s.backend.(defaultQuotaSource); ok {
-		return b.DefaultQuota()
-	}
-	return nil
+	return &reply{status: http.StatusOK, body: renderLimits(c.s.backend.Limits(), c.s.backend.DefaultQuota())}, nil
 }
 
 func renderLimits(rules []*command.RateLimit, quota *command.Quota) wire.Limits {
@@ -72,7 +64,7 @@ func putLimits(c *call) (*reply, error) {
 	if set.GetKeepRateLimits() {
 		rules = c.s.backend.Limits()
 	}
-	quota := cmp.Or(set.GetDefaultQuota(), c.s.defaultQuota())
+	quota := cmp.Or(set.GetDefaultQuota(), c.s.backend.DefaultQuota())
 	return &reply{status: http.StatusOK, body: renderLimits(rules, quota)}, nil
 }
 

@@ -83,8 +83,7 @@ const keptModelTimeout = 5 * time.Second
 // searches fell back on words, so the operator may not have noticed. The cancellation is already applied, so a failed
 // read only skips the check.
 func (c *call) checkKeptModel() {
-	checker, ok := c.s.opts.Embedders.(modelChecker)
-	if !ok {
+	if c.s.checker == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(c.ctx(), min(keptModelTimeout, time.Until(query.HalfTime(c.ctx()))))
@@ -98,13 +97,13 @@ func (c *call) checkKeptModel() {
 	if err != nil || coll == nil || coll.Embedder == "" {
 		return
 	}
-	served := query.WithStandIn(ctx, c.s.opts.Embedders, coll)
+	served := query.WithStandIn(ctx, c.s.embedders, coll)
 	const advice = "To search by meaning, restore the old model, or run reembed again"
-	if _, err := checker.CheckWorks(ctx, served.Embedder); err != nil {
+	if _, err := c.s.checker.CheckWorks(ctx, served.Embedder); err != nil {
 		c.prependWarning(fmt.Sprintf("the embedder %q made no vector: %v. %s", served.Embedder, err, advice))
 		return
 	}
-	if differ, err := checker.VectorsDiffer(ctx, v, served); err == nil && differ {
+	if differ, err := c.s.checker.VectorsDiffer(ctx, v, served); err == nil && differ {
 		c.prependWarning(fmt.Sprintf("the embedder %q no longer makes the stored vectors. %s", served.Embedder, advice))
 	}
 }
@@ -137,7 +136,7 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 	// The old model is looked for afresh, whatever an earlier reembed has found. That takes this shard's own counts.
 	old := *coll
 	old.Next.OldModelGone = false
-	served := query.WithStandIn(c.ctx(), c.s.opts.Embedders, &old)
+	served := query.WithStandIn(c.ctx(), c.s.embedders, &old)
 	coll, err = withShardTotals(v, coll)
 	if err != nil || coll == nil {
 		return nil, err
@@ -154,26 +153,25 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 		}
 	}
 	repeated := begin != nil && coll.Changing() && name == coll.Next.Embedder
-	checker, ok := c.s.opts.Embedders.(modelChecker)
-	if !ok || c.s.opts.Embedders.Dimensions(name) == 0 {
+	if c.s.checker == nil || c.s.embedders.Dimensions(name) == 0 {
 		// This node lacks the embedder, so only the leaders can try it.
 		if repeated {
 			return command.CopyOfChange(coll), nil
 		}
 		return begin, nil
 	}
-	dimension := uint32(c.s.opts.Embedders.Dimensions(name))
+	dimension := uint32(c.s.embedders.Dimensions(name))
 	// Dropping the last vector sets the dimension too, but a shard that has never had a text drops nothing.
 	dropping.Dimension = &dimension
 	ctx, cancel := context.WithDeadline(c.ctx(), query.HalfTime(c.ctx())) // the write needs time too
 	defer cancel()
-	if err := c.checkNewModel(ctx, checker, coll, name, begin != nil); err != nil || begin == nil {
+	if err := c.checkNewModel(ctx, coll, name, begin != nil); err != nil || begin == nil {
 		return nil, err
 	}
-	begin.Model = checker.ModelOf(name)
+	begin.Model = c.s.checker.ModelOf(name)
 	begin.Dimension = dimension
-	resumes := repeated && c.mayResume(ctx, checker, coll)
-	differ, err := checker.VectorsDiffer(ctx, v, served)
+	resumes := repeated && c.mayResume(ctx, coll)
+	differ, err := c.s.checker.VectorsDiffer(ctx, v, served)
 	if resumes {
 		resume := command.CopyOfChange(coll)
 		if err == nil {
@@ -194,9 +192,9 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 
 // mayResume reports whether a repeated reembed keeps the new vectors. In doubt it does, because they may have cost
 // hours, and a busy model is the usual reason for the doubt.
-func (c *call) mayResume(ctx context.Context, checker modelChecker, coll *snippet.Collection) bool {
+func (c *call) mayResume(ctx context.Context, coll *snippet.Collection) bool {
 	const startOver = "To start over, first run: snipctl collection reembed --cancel"
-	same, err := checker.CanResume(ctx, coll)
+	same, err := c.s.checker.CanResume(ctx, coll)
 	switch {
 	case err != nil:
 		c.prependWarning(fmt.Sprintf("the change continues, but its vectors could not be compared with the model: "+
@@ -220,10 +218,8 @@ func (c *call) prependWarning(warning string) {
 
 // checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if
 // the model may work later.
-func (c *call) checkNewModel(
-	ctx context.Context, checker modelChecker, coll *snippet.Collection, name string, keepsServing bool,
-) error {
-	transient, err := checker.CheckWorks(ctx, name)
+func (c *call) checkNewModel(ctx context.Context, coll *snippet.Collection, name string, keepsServing bool) error {
+	transient, err := c.s.checker.CheckWorks(ctx, name)
 	if err == nil {
 		return nil
 	}

@@ -34,8 +34,10 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	}
 	bulk := int64(o.BulkConcurrency)
 	s := &Server{service: service{
-		backend:   b,
-		admin:     a,
+		backend:   completeBackend(b),
+		admin:     fullAdmin{a, optional[backupScheduler](a, nodeDefaults{b}), optional[reporter](a, nodeDefaults{b})},
+		embedders: completeEmbedders(o.Embedders),
+		checker:   optional[modelChecker](o.Embedders, nil),
 		opts:      o,
 		log:       o.Logger.With("component", "httpapi"),
 		auditLog:  o.Logger.With("component", "audit"),

@@ -16,10 +16,12 @@ import (
 
 // service is what all requests share.
 type service struct {
-	backend Backend
-	admin   Admin
-	opts    settings
-	log     *slog.Logger
+	backend   fullBackend
+	admin     fullAdmin
+	embedders fullEmbedders // nil if the node has none
+	checker   modelChecker  // nil unless the embedders can try a model
+	opts      settings
+	log       *slog.Logger
 	// auditLog gets denied requests and administrators' changes.
 	auditLog *slog.Logger
 	recorder *activity.Recorder
@@ -64,12 +66,8 @@ func (s *service) forwardsTo() (leader contract.LeaderInfo, forwards bool) {
 	return leader, !leader.Self
 }
 
-// belowLevel reports whether this node's shard has not reached a format level yet. A backend that doesn't tell its
-// level is taken to have the newest.
-func (s *service) belowLevel(level uint32) bool {
-	b, ok := s.backend.(formatLeveler)
-	return ok && b.FormatLevel() < level
-}
+// belowLevel reports whether this node's shard has not reached a format level yet.
+func (s *service) belowLevel(level uint32) bool { return s.backend.FormatLevel() < level }
 
 // sharded reports whether the cluster has several shards.
 func (s *service) sharded() bool { return s.opts.Shards != nil && s.opts.Shards() }

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"context"
 	"net/http"
 	"strings"
 
@@ -19,23 +18,15 @@ func getStatus(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: status}, err
 }
 
-// reporter is an Admin that can probe the node's environment.
-type reporter interface {
-	Report(ctx context.Context, only, store string) (*wire.Report, error)
-}
-
 func getReport(c *call) (*reply, error) {
 	store := c.params.Get(wire.ParamStore)
 	if store != "" && !strings.HasPrefix(store, "file:///") {
 		return nil, apierr.Param(wire.ParamStore, "must be the URL of a folder, such as file:///mnt/backups")
 	}
 	only := c.params.Get(wire.ParamOnly)
-	report := &wire.Report{Node: c.s.backend.NodeID(), Observations: []wire.Observation{}}
-	if node, ok := c.s.admin.(reporter); ok {
-		var err error
-		if report, err = node.Report(c.ctx(), only, store); err != nil {
-			return nil, err
-		}
+	report, err := c.s.admin.Report(c.ctx(), only, store)
+	if err != nil {
+		return nil, err
 	}
 	if only == "" || only == activity.TokenProbe {
 		report.Observations = append(report.Observations, c.s.recorder.ExpiringTokens(c.s.backend.Tokens())...)

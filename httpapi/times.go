@@ -51,9 +51,8 @@ func (c *call) checkWithSavedAt() error {
 // lacksSavedAt reports whether a shard is too old for that time. While one is down, the last result stands. Without a
 // result it counts as new, because a request for one owner may not need it.
 func (s *service) lacksSavedAt(ctx context.Context) bool {
-	backend, ok := s.backend.(levelChecker)
 	last := cmp.Or(s.levels.Load(), &levelCheck{})
-	if !ok || !last.tooOld && time.Since(last.at) < levelTTL {
+	if !last.tooOld && time.Since(last.at) < levelTTL {
 		return false
 	}
 	wait := levelWait
@@ -62,7 +61,7 @@ func (s *service) lacksSavedAt(ctx context.Context) bool {
 	}
 	asking, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	err := backend.RequireLevel(asking, command.BackdatedLevel)
+	err := s.backend.RequireLevel(asking, command.BackdatedLevel)
 	tooOld := errors.Is(err, command.ErrLevel) || err != nil && last.tooOld
 	hadTime := wait == levelWait && ctx.Err() == nil // otherwise a hurried client would hide an old shard from all
 	if err == nil || tooOld || hadTime {

@@ -172,7 +172,7 @@ func TestTheScanEndsWhenAllTextsAreFound(t *testing.T) {
 // The texts of two owners alternate, so that each needs a span.
 func TestTheBacklogIsBounded(t *testing.T) {
 	m := newModel("e", Options{Dimensions: 8}.WithDefaults(), newMetrics(nil))
-	work := newTerm(&Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}})
+	work := termOf(m)
 	const texts = 1 << 40
 	cursors := work.withWork(collectionOf(texts))
 	for more := true; more; {

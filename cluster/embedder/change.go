@@ -66,13 +66,12 @@ func (t *term) superviseChanges(all []snippet.Collection) {
 			t.batches.Go(func() { work(ctx) })
 		}
 	}
-	node, canSwitch := t.node.(shardedNode)
 	for _, c := range all {
 		if c.Retiring() {
 			run(generationTask{space: c.Retired.Space, retired: true}, func(context.Context) { t.dropRetired(&c) })
 		}
-		if c.Changing() && canSwitch {
-			s := &switcher{term: t, cluster: node, name: c.Name, waiting: c.Next, least: math.MaxUint64}
+		if c.Changing() && t.node.shards != nil {
+			s := &switcher{term: t, name: c.Name, waiting: c.Next, least: math.MaxUint64}
 			run(generationTask{space: c.Next.Space}, s.run)
 		}
 	}
@@ -172,7 +171,6 @@ func (t *term) recordBlank(cur *scanCursor, c *snippet.Collection, numbers []uin
 // switcher watches the shards until a waiting generation serves. It keeps nothing that another leader would need.
 type switcher struct {
 	*term
-	cluster shardedNode
 	name    string
 	waiting snippet.NextGeneration // as it was at the start
 
@@ -204,13 +202,13 @@ func (s *switcher) run(ctx context.Context) {
 func (s *switcher) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	shards, err := s.cluster.CollectionInShards(ctx, s.name)
+	shards, err := s.node.shards.CollectionInShards(ctx, s.name)
 	if err != nil || len(shards) == 0 {
 		return err
 	}
 	first := shards[0]
 	switch {
-	case !s.cluster.IsDefaultShard():
+	case !s.node.shards.IsDefaultShard():
 		return s.follow(ctx, first)
 	case first.Next.Generation != s.waiting.Generation:
 		return nil // the change has just ended
@@ -296,7 +294,7 @@ func (s *switcher) proposeStep(ctx context.Context, first *snippet.Collection, s
 	timeout := max(s.stepTimeout, firstStepTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := s.cluster.ProposeInAllShards(ctx, m)
+	r, err := s.node.shards.ProposeInAllShards(ctx, m)
 	if ctx.Err() != nil {
 		s.stepTimeout = min(2*timeout, proposeTimeout)
 	}

@@ -30,7 +30,7 @@ func (s *twoGenerations) WithoutVector(
 func TestAServingVectorWaitsForTheNewOneAndNotForTheSwitch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModel("e", Options{Batch: 100, Dimensions: 8}, newMetrics(nil))
-		work := newTerm(&Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}})
+		work := termOf(m)
 		state := &twoGenerations{unembedded: unembedded{owners: []string{"a"}}}
 		poll := func(when string, texts, closings uint64, want ...uint64) {
 			t.Helper()

@@ -27,10 +27,7 @@ func isComposed(title, text string) bool {
 }
 
 // recordsComposed reports whether the shard's format level allows snippet.Snippet.Composed.
-func (e *Embedders) recordsComposed() bool {
-	c, ok := e.node.(Cluster)
-	return !ok || c.FormatLevel() >= command.ComposedLevel
-}
+func (e *Embedders) recordsComposed() bool { return e.node.FormatLevel() >= command.ComposedLevel }
 
 // searchableState is implemented by a State that may have outdated vectors.
 type searchableState interface {

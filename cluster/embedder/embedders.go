@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -29,6 +30,41 @@ type Node interface {
 	Propose(ctx context.Context, c *command.Command) (*command.Result, error)
 }
 
+// fullNode is a Node with all optional methods. They are optional because Node is released, and can't get more methods.
+type fullNode struct {
+	Node
+	Cluster
+	entryWaiter
+	isCluster bool        // false if Cluster is the default, which has no other shards to ask
+	shards    shardedNode // nil if the node can't switch a collection to another model
+}
+
+// completeNode looks up the optional methods, and uses a default for each group of methods that is missing.
+func completeNode(n Node) fullNode {
+	full := fullNode{Node: n, Cluster: nodeDefaults{}, entryWaiter: nodeDefaults{}}
+	if c, ok := n.(Cluster); ok {
+		full.Cluster, full.isCluster = c, true
+	}
+	if w, ok := n.(entryWaiter); ok {
+		full.entryWaiter = w
+	}
+	full.shards, _ = n.(shardedNode)
+	return full
+}
+
+type entryWaiter interface {
+	// WaitApplied waits until the entry with an index is applied, or ctx ends. It may return earlier.
+	WaitApplied(ctx context.Context, index uint64) error
+}
+
+// nodeDefaults describe a node with one shard at the newest format level. It can't wait for entries, so it is polled.
+type nodeDefaults struct{}
+
+func (nodeDefaults) FormatLevel() uint32                                                { return math.MaxUint32 }
+func (nodeDefaults) ModelInOtherShards(context.Context, string) (string, error)         { return "", nil }
+func (nodeDefaults) CheckOtherShards(context.Context, string, func(string) error) error { return nil }
+func (nodeDefaults) WaitApplied(context.Context, uint64) error                          { return nil }
+
 // State is the part of *storage.View that is used here.
 type State interface {
 	Collections(after string, limit int) ([]snippet.Collection, error)
@@ -39,7 +75,7 @@ type State interface {
 // Embedders holds a node's embedding models. While the node leads, it embeds snippets with them.
 type Embedders struct {
 	models map[string]*model
-	node   Node
+	node   fullNode
 	log    *slog.Logger
 	met    *metrics
 
@@ -67,8 +103,8 @@ func Start(node Node, options map[string]Options, log *slog.Logger, reg promethe
 
 func newEmbedders(node Node, options map[string]Options, log *slog.Logger, reg prometheus.Registerer) *Embedders {
 	e := &Embedders{
-		node: node, log: log.With("component", "embedder"), met: newMetrics(reg), models: map[string]*model{},
-		done: make(chan struct{}), progress: map[uint32]*progress{},
+		node: completeNode(node), log: log.With("component", "embedder"), met: newMetrics(reg),
+		models: map[string]*model{}, done: make(chan struct{}), progress: map[uint32]*progress{},
 	}
 	for name, o := range options {
 		e.models[name] = newModel(name, o.WithDefaults(), e.met)

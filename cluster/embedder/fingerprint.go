@@ -81,10 +81,7 @@ const otherShardsTimeout = 2 * time.Second
 
 // recordsSettings reports whether the shard's format level allows the fingerprint of the settings in a model's name.
 // A shard with old data stays below that level while one of its members is down.
-func (e *Embedders) recordsSettings() bool {
-	c, ok := e.node.(Cluster)
-	return !ok || c.FormatLevel() >= command.ModelSettingsLevel
-}
+func (e *Embedders) recordsSettings() bool { return e.node.FormatLevel() >= command.ModelSettingsLevel }
 
 // storedName returns the name with which a model's vectors are stored.
 func (e *Embedders) storedName(m *model) string {
@@ -117,11 +114,11 @@ func (e *Embedders) forCollection(ctx context.Context, c *snippet.Collection) (*
 	}
 	// The recorded model counts even if this shard has no vectors: they may have moved to a shard that has no record.
 	stored := c.Model
-	if cluster, ok := e.node.(Cluster); ok && stored == "" {
+	if stored == "" {
 		ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
 		defer cancel()
 		var err error
-		stored, err = cluster.ModelInOtherShards(ctx, c.Name)
+		stored, err = e.node.ModelInOtherShards(ctx, c.Name)
 		if errors.Is(err, command.ErrLevel) {
 			// A shard below the level embeds its part of the collection with the oldest settings, so all shards must.
 			return m.oldest(), nil

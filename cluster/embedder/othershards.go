@@ -34,11 +34,11 @@ type otherShards struct {
 func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	err := m.matches(c)
 	others := &cur.others
-	cluster, ok := t.node.(Cluster)
 	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
 	hasOwnRecord := c.Embedded > 0 && c.Model != ""
-	answerMatters := err == nil || t.needsRemoteRecord(c)                // their record may name the model of a stand-in
-	others.wanted = ok && answerMatters && !hasOwnRecord && !cur.waiting // switchOf compares the waiting generations
+	answerMatters := err == nil || t.needsRemoteRecord(c) // their record may name the model of a stand-in
+	// switchOf compares the waiting generations.
+	others.wanted = t.node.isCluster && answerMatters && !hasOwnRecord && !cur.waiting
 	t.progress[c.VectorSpace()].refusal = err
 	if !others.wanted {
 		return err == nil
@@ -48,7 +48,7 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 		others.asking = true
 		t.batches.Go(func() {
 			pause := newPause(retryPause, maxOtherShardsPause)
-			for !t.askOtherShards(cluster, m, c, cur) {
+			for !t.askOtherShards(m, c, cur) {
 				if !contract.Pause(t.ctx, pause.NextBackOff()) {
 					return // the term has ended
 				}
@@ -60,10 +60,10 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 }
 
 // askOtherShards compares the model with those of the other shards once. done is false if they must be asked again.
-func (t *term) askOtherShards(cluster Cluster, m *model, c *snippet.Collection, cur *scanCursor) (done bool) {
+func (t *term) askOtherShards(m *model, c *snippet.Collection, cur *scanCursor) (done bool) {
 	ctx, cancel := context.WithTimeout(t.ctx, otherShardsTimeout)
 	defer cancel()
-	err := cluster.CheckOtherShards(ctx, c.Name, func(model string) error {
+	err := t.node.CheckOtherShards(ctx, c.Name, func(model string) error {
 		if model != "" {
 			t.noteRemoteModel(c, model)
 		}

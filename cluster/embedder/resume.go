@@ -27,8 +27,8 @@ func (e *Embedders) CanResume(ctx context.Context, c *snippet.Collection) (bool,
 	if c.Next.Embedded == 0 { // there is no vector to compare, but the change may have been confirmed
 		return m.Dimensions == c.Next.Dimension && m.hasMade(c.Next.Model) && c.Next.Refused == 0, nil
 	}
-	if node, ok := e.node.(shardedNode); ok {
-		shards, err := node.CollectionInShards(ctx, c.Name)
+	if e.node.shards != nil {
+		shards, err := e.node.shards.CollectionInShards(ctx, c.Name)
 		if err != nil {
 			return false, err
 		}

@@ -70,14 +70,10 @@ var errRecordFound = errors.New("a shard has recorded the model")
 
 // fetchRemoteRecord asks the other shards for the model of a collection's vectors.
 func (e *Embedders) fetchRemoteRecord(ctx context.Context, c *snippet.Collection) {
-	cluster, ok := e.node.(Cluster)
-	if !ok {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
 	defer cancel()
 	var found string
-	_ = cluster.CheckOtherShards(ctx, c.Name, func(model string) error {
+	_ = e.node.CheckOtherShards(ctx, c.Name, func(model string) error {
 		if model == "" {
 			return nil
 		}

@@ -82,7 +82,7 @@ func (e *Embedders) run(ctx context.Context) {
 		applied, _ := e.node.AppliedPosition()
 		leader, began := e.node.Leader(), time.Now()
 		if !leader.Self {
-			e.waitForEntry(ctx, applied) // a new leader writes one
+			_ = e.node.WaitApplied(ctx, applied+1) // a new leader writes one
 			continue
 		}
 		err := e.lead(ctx, leader.Term)
@@ -139,17 +139,6 @@ func (e *Embedders) lead(ctx context.Context, number uint64) error {
 	}
 }
 
-// waitForEntry waits until an entry after an index is applied, or ctx ends. It may return earlier.
-func (e *Embedders) waitForEntry(ctx context.Context, index uint64) {
-	// The method is optional, because the interface Node is released.
-	node, ok := e.node.(interface {
-		WaitApplied(ctx context.Context, index uint64) error
-	})
-	if ok {
-		_ = node.WaitApplied(ctx, index+1)
-	}
-}
-
 // isIdle reports whether no batch is running, and no retry is waiting.
 func (t *term) isIdle() bool {
 	for _, m := range t.models {
@@ -166,7 +155,7 @@ func (t *term) waitForWork(index uint64) {
 	defer cancel()
 	t.batches.Go(func() {
 		defer cancel()
-		t.waitForEntry(ctx, index)
+		_ = t.node.WaitApplied(ctx, index+1)
 	})
 	select {
 	case <-ctx.Done():

@@ -23,6 +23,12 @@ func (u unembedded) Unembedded(_ context.Context, _ uint32, from, to uint64) (te
 	return texts, nil
 }
 
+// termOf returns a term with one model, on a node without optional methods.
+func termOf(m *model) *term {
+	models := map[string]*model{"e": m}
+	return newTerm(&Embedders{node: completeNode(nil), met: m.met, models: models, progress: map[uint32]*progress{}})
+}
+
 func collectionOf(texts uint64) []snippet.Collection {
 	return []snippet.Collection{{ID: 1, Embedder: "e", Snippets: texts, NextSnippet: texts}}
 }
@@ -31,7 +37,7 @@ func collectionOf(texts uint64) []snippet.Collection {
 func TestAnOwnersTextsAreTakenInTheOrderOfWriting(t *testing.T) {
 	const there = 1500
 	m := newModel("e", Options{Batch: 100, Dimensions: 8}, newMetrics(nil))
-	work := newTerm(&Embedders{met: m.met, models: map[string]*model{"e": m}, progress: map[uint32]*progress{}})
+	work := termOf(m)
 	state := unembedded{owners: []string{"a"}}
 	for _, texts := range []uint64{there, there + 500} {
 		if _, err := work.scan(t.Context(), state, work.withWork(collectionOf(texts))); err != nil {

@@ -177,6 +177,16 @@ type view struct {
 	longPages bool
 }
 
+// httpapi looks up these methods of a View by type assertions, because only a view of several shards has them. See
+// cmd/internal/server/node/optional.go.
+var _ interface {
+	Total(*snippet.Collection) (*snippet.Collection, error)
+	DataShards() int
+	AllowLongPages()
+	AllowPartial()
+	MissingShards() []string
+} = (*view)(nil)
+
 const (
 	// readTimeout bounds a read whose context has no deadline.
 	readTimeout = 10 * time.Second

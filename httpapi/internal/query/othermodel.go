@@ -26,15 +26,15 @@ func maySwitch(c *snippet.Collection) bool {
 	return c == nil || c.Changing() || c.Generation != 0 || c.Embedded == 0 || c.Model == ""
 }
 
-// standIns is implemented by Embedders that serve a collection with whichever embedder has the model of its vectors.
-type standIns interface {
+// StandIns serve a collection with whichever embedder has the model of its vectors.
+type StandIns interface {
 	WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection
 }
 
 // WithStandIn returns a collection with the name of the embedder that serves it. embedders and c may be nil.
-func WithStandIn(ctx context.Context, embedders any, c *snippet.Collection) *snippet.Collection {
-	if e, ok := embedders.(standIns); ok && c != nil {
-		return e.WithStandIn(ctx, c)
+func WithStandIn(ctx context.Context, embedders StandIns, c *snippet.Collection) *snippet.Collection {
+	if embedders != nil && c != nil {
+		return embedders.WithStandIn(ctx, c)
 	}
 	return c
 }

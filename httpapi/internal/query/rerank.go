@@ -82,12 +82,8 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	if s.Reranker == nil {
 		return fmt.Errorf("the collection asks for it, and %s", noReranker)
 	}
-	model, ok := s.Reranker.(vocabulary)
-	if !ok {
-		model = anyVocabulary{}
-	}
 	query = norm.NFC.String(query) // as in textOf
-	if !model.CanRead(query) {
+	if !s.RerankerVocabulary.CanRead(query) {
 		return errors.New("the query is mostly unknown tokens for the reranker")
 	}
 	timeout := rerankTimeout
@@ -109,16 +105,16 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	for rank, h := range hits {
 		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it
 		// there.
-		if model.CanRead(textOf(&h, "")) {
+		if s.RerankerVocabulary.CanRead(textOf(&h, "")) {
 			ranks = append(ranks, rank)
 			readable = append(readable, h)
-			texts = append(texts, model.Readable(textOf(&h, previous[rank])))
+			texts = append(texts, s.RerankerVocabulary.Readable(textOf(&h, previous[rank])))
 		}
 	}
 	if len(readable) == 0 {
 		return nil
 	}
-	logits, err := s.Reranker.Score(ctx, model.Readable(query), texts)
+	logits, err := s.Reranker.Score(ctx, s.RerankerVocabulary.Readable(query), texts)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("the reranker took more than %v", timeout.Round(time.Millisecond))

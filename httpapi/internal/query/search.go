@@ -24,6 +24,9 @@ type Backend interface {
 
 // Embedders are the models that make vectors of search texts.
 type Embedders interface {
+	StandIns
+	Vocabularies
+	Warner
 	// Query returns the vector of a search text, for a collection with an embedder. The
 	// error is written for clients.
 	Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error)
@@ -35,6 +38,8 @@ type Searcher struct {
 	// Embedders and Reranker are nil if the node has none.
 	Embedders Embedders
 	Reranker  Reranker
+	// RerankerVocabulary is required if there is a Reranker.
+	RerankerVocabulary Vocabulary
 	// BaselineCosines has, by embedder, the cosine that its model gives unrelated texts.
 	BaselineCosines map[string]float64
 	// Now is the clock against which documents expire.
@@ -137,8 +142,8 @@ func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, ma
 	if ownVector {
 		result.Found.Warn(generationWarning(coll, q.Vector))
 	}
-	if w, ok := s.Embedders.(warner); ok && embedded {
-		result.Found.Warn(w.Warning(ctx, coll))
+	if embedded {
+		result.Found.Warn(s.Embedders.Warning(ctx, coll))
 	}
 	if reranked {
 		s.rerank(ctx, r, q, result.Found)
@@ -202,8 +207,8 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 	return coll, err
 }
 
-// warner is implemented by Embedders that may have a warning about the vectors of a collection.
-type warner interface {
+// Warner returns a warning about the vectors of a collection, or "".
+type Warner interface {
 	Warning(ctx context.Context, c *snippet.Collection) string
 }
 
@@ -236,7 +241,7 @@ func (s *Searcher) embedText(
 		}
 		err = s.embedQuery(ctx, coll, q, named)
 	}
-	if err == nil && !s.canRead(coll, q.Text) {
+	if err == nil && !s.Embedders.CanRead(coll.Embedder, q.Text) {
 		return searchWordsInstead(coll, q), nil
 	}
 	if err == nil {

@@ -42,6 +42,12 @@ func (n *countingNode) Query(context.Context, *snippet.Collection, string) (snip
 	return snippet.VectorOf([]float32{1, 0}), nil
 }
 
+func (*countingNode) CanRead(string, string) bool                         { return true }
+func (*countingNode) Warning(context.Context, *snippet.Collection) string { return "" }
+func (*countingNode) WithStandIn(_ context.Context, c *snippet.Collection) *snippet.Collection {
+	return c
+}
+
 // A call of the embedder may cost money.
 func TestARefusedSearchDoesNotCallTheEmbedder(t *testing.T) {
 	ann, bob := snippet.Owner{Type: "user", ID: "ann"}, snippet.Owner{Type: "user", ID: "bob"}

@@ -8,34 +8,22 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// vocabularies is implemented by Embedders that know the vocabularies of their models.
-type vocabularies interface {
+// Vocabularies tell which texts the embedders' models can read.
+type Vocabularies interface {
 	// CanRead is false for a text that is mostly unknown tokens for an embedder's model.
 	CanRead(embedder, text string) bool
 }
 
-// vocabulary is implemented by a Reranker that knows the vocabulary of its model.
-type vocabulary interface {
+// Vocabulary tells which texts a reranker's model can read.
+type Vocabulary interface {
 	// CanRead is false for a text that is mostly unknown tokens.
 	CanRead(text string) bool
 	// Readable returns a text without the passages that the model can't read.
 	Readable(text string) string
 }
 
-// anyVocabulary stands for the unknown vocabulary of a model server.
-type anyVocabulary struct{}
-
-func (anyVocabulary) CanRead(string) bool         { return true }
-func (anyVocabulary) Readable(text string) string { return text }
-
 // suspectRelevance is a relevance that the vector of an unreadable text doesn't reach by chance.
 const suspectRelevance = 0.3
-
-// canRead reports whether the model of a collection with an embedder can read a text.
-func (s *Searcher) canRead(coll *snippet.Collection, text string) bool {
-	v, ok := s.Embedders.(vocabularies)
-	return !ok || v.CanRead(coll.Embedder, text)
-}
 
 // searchWordsInstead changes a search whose text the model can't read, and returns the warning.
 func searchWordsInstead(coll *snippet.Collection, q *snippet.Search) (warning string) {
@@ -64,13 +52,10 @@ func searchWordsInstead(coll *snippet.Collection, q *snippet.Search) (warning st
 func (s *Searcher) findReadable(
 	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
 ) (Result, error) {
-	if _, ok := s.Embedders.(vocabularies); !ok {
-		return s.find(ctx, r, q)
-	}
 	isSpurious := func(h snippet.Hit) bool {
 		onlyByVector := h.TextScore == nil
 		suspect := h.Relevance != nil && *h.Relevance >= suspectRelevance
-		return onlyByVector && suspect && !s.canRead(coll, textOf(&h, ""))
+		return onlyByVector && suspect && !s.Embedders.CanRead(coll.Embedder, textOf(&h, ""))
 	}
 	end := q.Offset + q.Limit
 	deeper := *q

@@ -82,8 +82,8 @@ func (o *Operation) unembedded(
 	return waiting, coll.LatestEmbedder() != "", nil
 }
 
-// oldModels is implemented by Embedders that know whether the old model of a changing collection works.
-type oldModels interface {
+// OldModels tell whether the old model of a changing collection works.
+type OldModels interface {
 	Serves(c *snippet.Collection) bool
 	OldModelOutage(c *snippet.Collection) error
 }
@@ -95,11 +95,11 @@ func (w *Writer) oldModelWarning(ctx context.Context, coll *snippet.Collection) 
 		return ""
 	}
 	const warning = "until the switch to the new model, new texts are found only by their words, because "
-	e, ok := w.opts.Embedders.(oldModels)
-	if coll.Embedder == "" || ok && !e.Serves(query.WithStandIn(ctx, e, coll)) {
+	e := w.opts.Embedders
+	if coll.Embedder == "" || e != nil && !e.Serves(query.WithStandIn(ctx, e, coll)) {
 		return warning + "the node lacks the model of the old vectors"
 	}
-	if ok {
+	if e != nil {
 		if err := e.OldModelOutage(coll); err != nil {
 			// A header must be ASCII, and the error may quote the model server.
 			return warning + strings.Map(printableASCII, err.Error())

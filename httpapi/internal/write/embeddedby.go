@@ -100,12 +100,11 @@ func (w *Writer) mayJoin(coll *snippet.Collection, v *vectorSlot) bool {
 // mayKeepFormerSettings reports whether a collection's vectors may be unlike those that hasModel accepts. If that is
 // unknown because another shard is down, the write goes on, and its texts are embedded again.
 func (w *Writer) mayKeepFormerSettings(ctx context.Context, name string, coll snippet.Collection) bool {
-	e, ok := w.opts.Embedders.(formerSettings)
-	if !ok {
+	if w.opts.Embedders == nil {
 		return false
 	}
 	coll.Name = name // the command may create it
-	keeps, err := e.KeepsFormerSettings(ctx, &coll)
+	keeps, err := w.opts.Embedders.KeepsFormerSettings(ctx, &coll)
 	return keeps || err != nil
 }
 

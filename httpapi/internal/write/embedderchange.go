@@ -82,7 +82,7 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	if clientSentDimension {
 		changed.Dimension = int(put.GetDimension())
 	}
-	dimension, checkModel, err := modelFor(ctx, o.w.opts.Embedders, &changed)
+	dimension, checkModel, err := o.w.opts.Embedders.ModelFor(ctx, &changed)
 	if err != nil {
 		return err
 	}
@@ -110,22 +110,6 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	}
 	p.stored, err = sampleStored(ctx, v, coll)
 	return err
-}
-
-// modelFor is formerSettings.ModelFor for any Embedders.
-func modelFor(ctx context.Context, e Embedders, c *snippet.Collection) (int, func(stored string) error, error) {
-	if e, ok := e.(formerSettings); ok {
-		return e.ModelFor(ctx, c)
-	}
-	return e.Dimensions(c.Embedder), func(stored string) error { return e.CheckModel(c.Embedder, stored) }, nil
-}
-
-// formerDimensions is formerSettings.FormerDimensions for any Embedders.
-func formerDimensions(e Embedders, name string) int {
-	if e, ok := e.(formerSettings); ok {
-		return e.FormerDimensions(name)
-	}
-	return 0
 }
 
 // storedModel returns the model with which an embedder made the vectors of a collection, or "" if that is unknown.

@@ -28,8 +28,8 @@ const (
 	comparePause = time.Minute
 )
 
-// comparer is implemented by Embedders that can compare a client's vectors with their own.
-type comparer interface {
+// Comparer compares a client's vectors with the vectors that the collection's embedder makes.
+type Comparer interface {
 	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
 		bool, error)
 }
@@ -103,9 +103,8 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 // CompareVectors returns a warning unless the collection's embedder, if it has one, reproduces the vectors of a sample
 // to which nothing is added any more. The warning has no figures, so that clients show it once for many requests.
 func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
-	embedders, ok := o.w.opts.Embedders.(comparer)
 	switch {
-	case !ok, sample == nil:
+	case o.w.opts.Comparer == nil, sample == nil:
 		return ""
 	case sample.missed:
 		return o.notCompared("the first documents have no vectors")
@@ -148,7 +147,7 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if isSlow && !sample.stored && time.Since(timedOut.(time.Time)) < comparePause {
 		return unavailable
 	}
-	same, err := embedders.Reproduces(ctx, coll, texts, vectors)
+	same, err := o.w.opts.Comparer.Reproduces(ctx, coll, texts, vectors)
 	if err != nil {
 		if timeout == compareTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			o.w.slowEmbedders.Store(coll.Embedder, time.Now())

@@ -297,8 +297,8 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 			put.Dimension = proto.Uint32(uint32(dimension))
 			change.inferred = put
 		case *in.Dimension == dimension:
-		case *in.Dimension == formerDimensions(b.embedders, *in.Embedder):
-			// A collection that keeps the model's former settings has this dimension (see formerSettings).
+		case *in.Dimension == b.embedders.FormerDimensions(*in.Embedder):
+			// A collection that keeps the model's former settings has this dimension (see FormerSettings).
 		default:
 			return nil, b.wrong("dimension",
 				"is %d, and the vectors of the embedder %q have %d numbers; leave dimension out",

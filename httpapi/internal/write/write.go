@@ -49,15 +49,18 @@ type Backend interface {
 
 // Embedders describe the models that collections may name. See httpapi.Embedders.
 type Embedders interface {
+	query.StandIns
+	FormerSettings
+	OldModels
 	Names() []string
 	Dimensions(name string) int
 	TokenLimit(name string) (limit int, count func(title, text string) int)
 	CheckModel(name, stored string) error
 }
 
-// formerSettings is implemented by Embedders whose models may have settings that earlier releases ignored. The
-// collections of those releases keep the former settings. Dimensions and CheckModel describe those of a new collection.
-type formerSettings interface {
+// FormerSettings describe the models that have settings which earlier releases ignored. The collections of those
+// releases keep the former settings. Embedders.Dimensions and CheckModel describe the settings of a new collection.
+type FormerSettings interface {
 	// FormerDimensions returns the length of an embedder's vectors with former settings; 0: it has none.
 	FormerDimensions(name string) int
 	// KeepsFormerSettings may ask other shards, because this one may have no record of the collection's model.
@@ -88,10 +91,12 @@ type Metrics interface {
 	Expired()
 }
 
-// Options are the settings of a Writer. All but the embedders are required.
+// Options are the settings of a Writer. All but the embedders and Comparer are required.
 type Options struct {
 	// Embedders is nil if the node has none.
 	Embedders Embedders
+	// Comparer is nil if the node has no embedders that can compare vectors.
+	Comparer Comparer
 	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string
 	// Parser parses uploaded files and splits long texts.

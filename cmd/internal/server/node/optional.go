@@ -5,7 +5,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/fsm"
@@ -18,11 +17,11 @@ import (
 // A released interface can't get another method, so its users look up newer methods by a type assertion, and go without
 // the feature if one is missing. This file asserts at compile time that the node's parts have those methods. It repeats
 // the interfaces that aren't exported; TestOptionalMethodsAreAssertedAtCompileTime keeps the copies equal. Types that
-// the node can't name have their assertions in their own packages.
+// the node can't name have their assertions in their own packages, and the embedders in httpapi/optional_test.go.
 
 // What httpapi looks for in its Backend.
 var _ interface {
-	RefreshTokens(ctx context.Context) error
+	RefreshTokens(context.Context) error
 	DefaultQuota() *command.Quota
 	FormatLevel() uint32
 	RequireLevel(ctx context.Context, level uint32) error
@@ -33,32 +32,6 @@ var _ interface {
 	Scheduled() string
 	Report(ctx context.Context, only, store string) (*wire.Report, error)
 } = (*admin)(nil)
-
-// What httpapi looks for in the Embedders.
-var _ interface {
-	CheckWorks(ctx context.Context, name string) (transient bool, err error)
-	ModelOf(name string) string
-	CanResume(ctx context.Context, c *snippet.Collection) (bool, error)
-	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
-} = (*embedder.Embedders)(nil)
-
-// What httpapi/internal/query looks for in the Embedders.
-var _ interface {
-	Warning(ctx context.Context, c *snippet.Collection) string
-	CanRead(embedder, text string) bool
-	WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection
-} = (*embedder.Embedders)(nil)
-
-// What httpapi/internal/write looks for in the Embedders.
-var _ interface {
-	FormerDimensions(name string) int
-	Serves(c *snippet.Collection) bool
-	OldModelOutage(c *snippet.Collection) error
-	KeepsFormerSettings(ctx context.Context, c *snippet.Collection) (bool, error)
-	ModelFor(ctx context.Context, c *snippet.Collection) (dimensions int, check func(stored string) error, err error)
-	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
-		bool, error)
-} = (*embedder.Embedders)(nil)
 
 // What cluster/embedder looks for in its Node.
 var _ interface {
@@ -77,7 +50,7 @@ var _ interface {
 		found func(snippet.NumberedText, snippet.Vector)) error
 } = (*fsm.View)(nil)
 
-// What httpapi/internal/query looks for in the Reranker. Only a model in the process has a known vocabulary.
+// What httpapi looks for in the Reranker. Only a model in the process has a known vocabulary.
 var _ interface {
 	CanRead(text string) bool
 	Readable(text string) string
@@ -99,5 +72,5 @@ var (
 
 // Package cluster replaces a lost snapshot with this.
 var _ interface {
-	SnapshotApplied() (raft.FSMSnapshot, uint64, uint64, error)
+	SnapshotApplied() (snapshot raft.FSMSnapshot, index, term uint64, err error)
 } = (*fsm.FSM)(nil)

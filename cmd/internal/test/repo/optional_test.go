@@ -11,113 +11,81 @@ import (
 	"testing"
 )
 
-// A released interface can't get another method, so callers look up newer methods by a type assertion. If such a method
-// is renamed on one side, everything still compiles, and a feature is silently off. So each of them must also be in a
-// compile-time assertion, `var _ I = T`. Where the implementer can't import I, it repeats the method, and this test
-// keeps the two signatures equal.
+// A released interface can't get another method, so callers look up newer methods with v.(I) or optional[I]. If such a
+// method is renamed on one side, everything still compiles, and a feature is silently off. So each of them must also be
+// in a compile-time assertion, `var _ I = T`. Where the implementer can't import I, it repeats the method, and this
+// test keeps the two signatures equal, including the names of the parameters.
 func TestOptionalMethodsAreAssertedAtCompileTime(t *testing.T) {
-	source := parseSource(t)
-	asserted := map[string]bool{
-		"Addr() (uintptr)": true, // the Go runtime implements it, for memory faults
-	}
-	lookedUp := map[string]token.Pos{}
-	for _, file := range source.files {
-		ast.Inspect(file, func(node ast.Node) bool {
-			switch node := node.(type) {
-			case *ast.ValueSpec:
-				if node.Names[0].Name == "_" {
-					for _, method := range source.methods(file.Name.Name, node.Type) {
-						asserted[method] = true
-					}
-				}
-			case *ast.TypeAssertExpr:
-				for _, method := range source.methods(file.Name.Name, node.Type) {
-					lookedUp[method] = node.Pos()
-				}
-			}
-			return true
-		})
-	}
-	if len(lookedUp) == 0 {
-		t.Fatal("found no type assertion for an interface")
-	}
-	for method, at := range lookedUp {
-		if !asserted[method] {
-			t.Errorf("%s looks up %s, but no type is asserted to have it; see cmd/internal/server/node/optional.go",
-				source.positions.Position(at), method)
-		}
-	}
-}
-
-// parsedSource is the module's Go source without tests and generated code.
-type parsedSource struct {
-	positions  *token.FileSet
-	files      []*ast.File
-	interfaces map[string]*ast.InterfaceType // by "package.Name"
-}
-
-func parseSource(t *testing.T) parsedSource {
-	t.Helper()
-	source := parsedSource{positions: token.NewFileSet(), interfaces: map[string]*ast.InterfaceType{}}
+	declared := declaredTypes{}
+	asserted, lookedUp := map[ast.Expr]string{}, map[ast.Expr]string{} // each type with the package that mentions it
+	positions := token.NewFileSet()
 	isSource := func(name string) bool {
 		return path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") && !strings.HasSuffix(name, ".pb.go")
 	}
-	for _, name := range filesThat(t, isSource) {
-		file, err := parser.ParseFile(source.positions, name, nil, parser.SkipObjectResolution)
+	for _, name := range append(filesThat(t, isSource), "httpapi/optional_test.go") {
+		file, err := parser.ParseFile(positions, name, nil, parser.SkipObjectResolution)
 		if err != nil {
 			t.Fatal(err)
 		}
-		source.files = append(source.files, file)
 		for node := range ast.Preorder(file) {
-			if spec, ok := node.(*ast.TypeSpec); ok {
-				if declared, ok := spec.Type.(*ast.InterfaceType); ok {
-					source.interfaces[file.Name.Name+"."+spec.Name.Name] = declared
+			switch pkg := file.Name.Name; node := node.(type) {
+			case *ast.TypeSpec:
+				if _, ok := node.Type.(*ast.InterfaceType); ok {
+					declared[pkg+"."+node.Name.Name] = node.Type
+				}
+			case *ast.ValueSpec:
+				if node.Names[0].Name == "_" {
+					asserted[node.Type] = pkg
+				}
+			case *ast.TypeAssertExpr:
+				lookedUp[node.Type] = pkg
+			case *ast.IndexExpr:
+				if types.ExprString(node.X) == "optional" {
+					lookedUp[node.Index] = pkg
 				}
 			}
 		}
 	}
-	return source
-}
-
-// methods returns the signatures of the methods of typ, which the package pkg mentions. It returns none unless typ is
-// an interface of this module.
-func (s parsedSource) methods(pkg string, typ ast.Expr) (signatures []string) {
-	var declared *ast.InterfaceType
-	switch typ := typ.(type) {
-	case *ast.InterfaceType:
-		declared = typ
-	case *ast.Ident:
-		declared = s.interfaces[pkg+"."+typ.Name]
-	case *ast.SelectorExpr:
-		pkg = types.ExprString(typ.X)
-		declared = s.interfaces[pkg+"."+typ.Sel.Name]
+	proved, needed := declared.methods(asserted), declared.methods(lookedUp)
+	if len(needed) == 0 {
+		t.Fatal("found no type assertion for an interface")
 	}
-	if declared == nil {
-		return nil
-	}
-	for _, member := range declared.Methods.List {
-		if function, ok := member.Type.(*ast.FuncType); ok {
-			signature := member.Names[0].Name + typeList(function.Params) + " " + typeList(function.Results)
-			signatures = append(signatures, signature)
-		} else {
-			signatures = append(signatures, s.methods(pkg, member.Type)...) // an embedded interface
+	delete(needed, "Addr func() uintptr") // the Go runtime implements it, for memory faults
+	for method, at := range needed {
+		if !proved[method].IsValid() {
+			t.Errorf("%s: %s is optional, but no type is asserted to have it; see cmd/internal/server/node/optional.go",
+				positions.Position(at), method)
 		}
 	}
-	return signatures
 }
 
+// declaredTypes has the interfaces of this module, by "package.Name".
+type declaredTypes map[string]ast.Expr
+
+// packageQualifier is removed from signatures, because it differs between the two sides.
 var packageQualifier = regexp.MustCompile(`\w+\.`)
 
-// typeList formats parameters or results without their names and packages, which differ between the two sides.
-func typeList(fields *ast.FieldList) string {
-	if fields == nil {
-		return "()"
+// methods returns the signatures and positions of the methods of those types that are interfaces of this module.
+func (d declaredTypes) methods(packageOf map[ast.Expr]string) map[string]token.Pos {
+	found := map[string]token.Pos{}
+	for typ, pkg := range packageOf {
+		d.collect(found, pkg, typ)
 	}
-	var list []string
-	for _, field := range fields.List {
-		for range max(len(field.Names), 1) {
-			list = append(list, packageQualifier.ReplaceAllString(types.ExprString(field.Type), ""))
+	return found
+}
+
+func (d declaredTypes) collect(found map[string]token.Pos, pkg string, typ ast.Expr) {
+	switch typ := typ.(type) {
+	case *ast.Ident:
+		d.collect(found, pkg, d[pkg+"."+typ.Name])
+	case *ast.SelectorExpr:
+		d.collect(found, types.ExprString(typ.X), typ.Sel)
+	case *ast.InterfaceType:
+		for _, member := range typ.Methods.List {
+			d.collect(found, pkg, member.Type) // it may be an embedded interface
+			for _, name := range member.Names {
+				found[name.Name+" "+packageQualifier.ReplaceAllString(types.ExprString(member.Type), "")] = name.Pos()
+			}
 		}
 	}
-	return "(" + strings.Join(list, ", ") + ")"
 }
