@@ -61,8 +61,9 @@ type buffers struct {
 
 // undo is the inverse of one write.
 type undo struct {
-	cf       int
-	rowIndex int32 // rangeDeletion: the newest one of the family
+	cf int
+	// rowIndex is the index in overlay.rows, or rangeDeletion to undo the family's newest range deletion.
+	rowIndex int32
 	before   row
 }
 
@@ -339,10 +340,12 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 	}
 }
 
-// writeRows writes the changed rows to rep: each once, and sorted, because RocksDB inserts a row
-// right behind the last one without a search. It also invalidates them in the row cache (C1), for the commit
-// with the log index at. Range deletions needn't: in the cached families they only delete whole collections or
-// documents, and no later view asks for their rows.
+// writeRows writes each changed row to rep once. It writes them in key order, because RocksDB needs no memtable search
+// to insert a row right after the previous one.
+//
+// It also invalidates the rows in the row cache (invariant C1), as of the commit's log index at. Range deletions need
+// no invalidation: in the cached families they only delete whole collections or documents, and no later view asks for
+// their rows.
 func (b *Batch) writeRows(at uint64) {
 	b.rep = newRep(b.rep.b)
 	for cf := range b.overlays {
@@ -419,7 +422,7 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 				more, err = fn(key, b.value(&r))
 			}
 		case dbOK:
-			if o.lookup(dbKey).state != deleted { // by a range deletion
+			if o.lookup(dbKey).state != deleted { // a range deletion in this batch may cover the row
 				more, err = fn(dbKey, dbValue)
 			}
 			dbKey, dbValue, dbOK = sc.next()

@@ -194,8 +194,9 @@ func (b *Batch) putText(coll uint32, d *snippet.Document, number uint64, index i
 	b.indexed.documents.AddSnippet(coll, d, number)
 }
 
-// RenewText moves the text and the vectors of a snippet to a new number, because its document has a new title, which is
-// indexed and embedded with them. It updates m, which the caller writes at index.
+// RenewText moves a snippet's text and vectors to a new snippet number. A change of the document's title requires this,
+// because the title is indexed and embedded together with the text. RenewText updates m, and the caller must then store
+// m as the snippet at index.
 func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *SnippetMeta, number uint64) {
 	row, err := b.get(cfText, appendTextKey(b.key(), coll, m.Number))
 	t := cutText(row)
@@ -209,7 +210,7 @@ func (b *Batch) RenewText(coll uint32, d *snippet.Document, index int, m *Snippe
 	}
 	content := string(t.content)
 	copyVector := func(space uint32) {
-		// A failed read fails the batch.
+		// If the read fails, b.get has already marked the batch as failed.
 		if v, err := b.get(cfVectors, appendVectorKey(b.key(), space, d.Owner, m.Number)); err == nil {
 			b.writeVector(space, d.Owner, number, v)
 		}
@@ -237,8 +238,8 @@ func (b *Batch) TextPlace(coll uint32, number uint64) (id string, index int, err
 	return string(t.id), t.index, nil
 }
 
-// PutVector writes the serving vector of a stored text and updates m, which the caller writes. The snippet must have no
-// retired vector.
+// PutVector gives a stored text its vector of the serving generation. It updates m, which the caller must then store.
+// The snippet must have no vector of a retired generation (see Retire).
 func (b *Batch) PutVector(coll uint32, d *snippet.Document, m *SnippetMeta, model string, v snippet.Vector) {
 	if b.usable() != nil {
 		return // writing m returns the error
@@ -250,7 +251,7 @@ func (b *Batch) PutVector(coll uint32, d *snippet.Document, m *SnippetMeta, mode
 	m.setVector(model, v)
 }
 
-// putFirstVector writes a snippet's vector into the serving space, and notes that in m.
+// putFirstVector writes a snippet's vector into the serving space, and records the space in m.
 func (b *Batch) putFirstVector(coll uint32, d *snippet.Document, m *SnippetMeta, v snippet.Vector) {
 	space, err := b.servingSpace(coll)
 	if err != nil {
@@ -265,7 +266,8 @@ func (b *Batch) putFirstVector(coll uint32, d *snippet.Document, m *SnippetMeta,
 
 // writeVector writes the row of a vector, and records it for the vector cache.
 func (b *Batch) writeVector(space uint32, o snippet.Owner, number uint64, v snippet.Vector) {
-	putNew(b, cfVectors, appendVectorKey(b.key(), space, o, number), []byte(v)) // no old row is in the state hash
+	// putNew is right even if a vector is replaced, because the state hash doesn't include the rows of vectors.
+	putNew(b, cfVectors, appendVectorKey(b.key(), space, o, number), []byte(v))
 	b.indexed.vectors = append(b.indexed.vectors, vectorChange{space, o, number, len(b.values) - len(v), len(v)})
 }
 
@@ -327,7 +329,7 @@ func (b *Batch) DeleteContent(coll uint32, d *snippet.Document, m *SnippetMeta) 
 	}
 }
 
-// DropVector deletes the first vector of a snippet and updates m, which the caller writes.
+// DropVector deletes the first vector of a snippet. It updates m, which the caller must then store.
 func (b *Batch) DropVector(coll uint32, d *snippet.Document, m *SnippetMeta) {
 	b.deleteVector(coll, d, m)
 	m.clearVector()

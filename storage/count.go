@@ -10,8 +10,12 @@ import (
 )
 
 // Count counts the documents that a listing with the query would return, and groups them by a metadata field unless
-// groupBy is empty. It uses the filter index, and returns nil if there is none or it can't decide on many documents:
-// the caller then counts the pages of Documents with snippet.Count.Add. A plain count of owners needs no index.
+// groupBy is empty. Counting all documents of some owners, without groups, needs no filter index. Every other count
+// does.
+//
+// Count returns nil if it has no quick answer, for example because the filter index isn't loaded, or because many
+// documents would have to be read despite the index. The caller must then page through Documents, and count with
+// snippet.Count.Add.
 func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
 	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, &q, groupBy) })
 	if err != nil {
@@ -52,7 +56,7 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 	if len(unknown) > fewDocuments {
 		return nil, nil
 	}
-	// The index doesn't have these documents' values of the field, so they are read.
+	// Read the documents whose value of the groupBy field isn't in the index.
 	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) error {
 		if !count.TooManyGroups() {
 			count.Add(d.Metadata, groupBy)
@@ -67,8 +71,9 @@ func choosesWholeOwners(s *snippet.Selector) bool {
 	return len(s.Owners) > 0 && s.Filter == nil && !s.Created.Bounded() && !s.Updated.Bounded()
 }
 
-// countOwned counts the unexpired documents of some owners. It reads only the keys of their listings, which lie
-// together, whereas their documents are spread among those of all owners. It returns nil if very many have expired.
+// countOwned counts the unexpired documents of some owners. It reads only the keys of the owners' listings: an owner's
+// listing is contiguous on disk, whereas its documents are scattered among other owners' documents. It returns nil if
+// the collection holds more than manyDocuments expired documents.
 func (s session) countOwned(ctx context.Context, coll uint32, selector *snippet.Selector) (*snippet.Count, error) {
 	expired, err := s.expiredIDs(ctx, coll, selector.NowMs)
 	if expired == nil || err != nil {
@@ -92,8 +97,9 @@ func (s session) countOwned(ctx context.Context, coll uint32, selector *snippet.
 	return count, nil
 }
 
-// expiredIDs returns the keys of the stored documents that have expired at a time, where 0 means none. There are
-// usually few, because the leader deletes them. It returns nil if there are more than manyDocuments.
+// expiredIDs returns the keys of the documents that have expired by nowMs but are still stored. There are usually few,
+// because the leader deletes them. If nowMs is 0, no document counts as expired. The result is nil if there are more
+// than manyDocuments.
 func (s session) expiredIDs(ctx context.Context, coll uint32, nowMs int64) (ids map[string]bool, err error) {
 	ids = map[string]bool{}
 	if nowMs == 0 {

@@ -65,7 +65,7 @@ type Counters struct {
 	RateLimiterDrains uint64
 	// FileOpens counts opened data files.
 	FileOpens uint64
-	// postponedCompactions counts the attempts for which the disk had no room.
+	// postponedCompactions counts the compactions that RocksDB has put off because the disk had no room for them.
 	postponedCompactions uint64
 }
 

@@ -79,7 +79,8 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 	if again.DataMisses != c.DataMisses || again.DataHits <= c.DataHits {
 		t.Errorf("the second read didn't use the cache: %+v, before it %+v", again, c)
 	}
-	// The vectors of hits are in the row cache, and would take the room of blocks if they were here too.
+	// The block cache must hold no vectors. The row cache has the vectors of hits already, and a second copy would only
+	// evict blocks.
 	if again.BlobReadBytes < c.BlobReadBytes+vectors || again.BlobHits+again.BlobMisses > 0 {
 		t.Errorf("the block cache holds vectors: %+v, before the second read %+v", again, c)
 	}

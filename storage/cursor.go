@@ -13,8 +13,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A cursor has the position at which a page ended, and identifies its query. Its bytes, in
-// base64url without padding:
+// A cursor records where a page ended, and which query it belongs to. It consists of these bytes, encoded in base64url
+// without padding:
 //
 //	1 byte   version
 //	8 bytes  binding: hash of collection, owners, filter and order
@@ -22,9 +22,9 @@ import (
 //	         a snippet.FieldOrder
 //	4 bytes  CRC-32C of all before, big-endian
 //
-// In a listing over several shards, the binding has 0 for the collection, because each shard has its own id for it, and
-// the cursor ends with a dot and the name of a shard. A listing of one shard accepts the cursors of a listing of several,
-// and the reverse, because shards join and leave while clients read.
+// In a listing over several shards, the binding uses 0 as the collection id, because each shard has its own id for the
+// collection. Such a cursor also ends with a dot and the name of a shard. Single-shard and multi-shard listings accept
+// each other's cursors, because shards may join or leave between two pages.
 const (
 	cursorVersion = 1
 	cursorBinding = 8
@@ -56,7 +56,8 @@ func binding(coll uint32, q *snippet.ListQuery) []byte {
 	field(q.Owner.Type)
 	field(q.Owner.ID)
 	bounds := []*int64{q.UpdatedSince, q.UpdatedBefore}
-	if q.CreatedSince != nil || q.CreatedBefore != nil { // without them, the cursors of older releases stay valid
+	// The creation bounds are hashed only if the query has one, so that the cursors of older releases stay valid.
+	if q.CreatedSince != nil || q.CreatedBefore != nil {
 		bounds = append(bounds, q.CreatedSince, q.CreatedBefore)
 	}
 	for _, bound := range bounds {
@@ -110,7 +111,8 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 		return bad("belongs to another listing: collection, owner, filter and order must stay the same")
 	}
 	place := body[1+cursorBinding:]
-	if q.Order.FieldOrder() != nil { // such a place is only compared, so any bytes will do
+	// A place in a field order needs no validation, because it is only compared and never decoded.
+	if q.Order.FieldOrder() != nil {
 		return place, nil
 	}
 	if !byID(q.Order) && len(place) != timePlaceBytes ||
@@ -120,11 +122,12 @@ func decodeCursor(coll uint32, q *snippet.ListQuery) ([]byte, error) {
 	return place, nil
 }
 
-// CursorAt returns the cursor of a page that ends with a document. Only its id, times and ordinal count. In an order
-// by a field, its place in hexadecimal must stand in for the id.
+// CursorAt returns the cursor of a page whose last document is d. It uses only d's id, times and ordinal. If the
+// listing is ordered by a metadata field, d.ID must hold the document's place (its sort key) in hexadecimal instead of
+// the id.
 func (v *View) CursorAt(coll uint32, q snippet.ListQuery, d *snippet.Document) string {
 	if q.Order.FieldOrder() != nil {
-		place, _ := hex.DecodeString(d.ID) // a node has encoded it, never a client
+		place, _ := hex.DecodeString(d.ID) // can't fail: the text comes from a node, never from a client
 		return encodeCursor(coll, &q, place)
 	}
 	l := listing{q: q}

@@ -160,7 +160,8 @@ func digestOfRows(n *native, cf, direction int) (string, error) {
 	return fmt.Sprintf("%d rows with the hash %x", rows, hash.Sum64()), sc.err
 }
 
-// RocksDB drops some errors of a scan, and goes on without the rest of a level (native_reads.cc).
+// RocksDB swallows some read errors during a scan, and silently skips the rest of that level's rows (see
+// native_reads.cc).
 //
 //test:long
 func TestAScanWithAFailedReadIsCompleteOrFails(t *testing.T) {
@@ -277,8 +278,8 @@ func (q question) ask(ctx context.Context, db *DB) (string, error) {
 	return fmt.Sprint(answer), err
 }
 
-// A request that meets a failed read fails or is right. Afterwards it is right, so no index or cache has kept anything
-// incomplete.
+// If a disk read fails during a request, the request must either fail or return the right result. A later request must
+// return the right result, which shows that no index or cache has kept incomplete data.
 //
 //test:long
 func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
@@ -313,7 +314,8 @@ func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
 	}
 }
 
-// A compaction that meets a failed read loses nothing. If it fails, so does the next commit, which stops the node.
+// A failed disk read during a compaction loses no data. If the compaction fails, the next commit fails too, which stops
+// the node.
 //
 //test:long
 func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {

@@ -28,7 +28,7 @@ type DB struct {
 	opts   Options
 	log    *slog.Logger
 	limits limits
-	// postponedCompactions counts those of this database.
+	// postponedCompactions returns how many compactions of this database RocksDB has put off for lack of disk space.
 	postponedCompactions func() uint64
 	// effective are the options that apply now.
 	effective atomic.Pointer[map[string]OptionValue]
@@ -369,7 +369,7 @@ func (db *DB) verify() (Position, string, error) {
 // reader is what reads by key need: a View and a Batch both have it. The result of get
 // is valid until the next call.
 type reader interface {
-	// servingSpace returns the space of the vectors that readers of a collection get.
+	// servingSpace returns the vector space that reads and searches of a collection use (see generations.go).
 	servingSpace(coll uint32) (uint32, error)
 	get(cf int, key []byte) ([]byte, error)
 	key() []byte // scratch space for a key

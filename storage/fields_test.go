@@ -10,7 +10,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Filters find the same with and without the filter index, also if each of their conditions holds for many documents.
+// A filter finds the same documents with and without the filter index, even if each of its conditions alone matches
+// many documents.
 //
 //test:long
 func TestFiltersFindWhatFewDocumentsHave(t *testing.T) {

@@ -13,10 +13,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The rows of a collection that changes its model, and so has two generations of vectors. cluster/embedder/DESIGN.md
-// has the states and invariants.
+// This file handles the rows of a collection that is changing its embedding model, and so has two generations of
+// vectors. Readers use the serving generation. The other generation is either waiting (being filled) or retired (being
+// deleted). Each generation has a space: the number with which the keys of its vectors begin. A collection's first
+// space is its id. cluster/embedder/DESIGN.md has the states and invariants.
 
-// SecondVector describes a snippet's vector of the newer of two generations. It is zero if there is none.
+// SecondVector describes the vector that a snippet has from the new model during a change of model. It is the zero
+// value if the snippet has no such vector.
 type SecondVector struct {
 	Space uint32
 	// Refused means that there is no vector, because the model has refused the text. The fields below are zero then.
@@ -40,14 +43,15 @@ func (m *SnippetMeta) vectorIn(coll, space uint32) (digest uint64, ok bool) {
 	return m.VectorDigest, m.Embedded && m.firstSpace(coll) == space
 }
 
-// Serves reports whether the snippet has a vector of the generation that serves.
+// Serves reports whether the snippet has a vector of the serving generation, which is the one that readers use.
 func (m *SnippetMeta) Serves(c *snippet.Collection) bool {
 	_, ok := m.vectorIn(c.ID, c.VectorSpace())
 	return ok
 }
 
-// ChargedVectorBytes returns how much the snippet's vectors count in snippet.Usage: the size of the larger one that a
-// client has supplied. With the sum, an owner at its quota couldn't supply the vectors of a new model.
+// ChargedVectorBytes returns how many bytes the snippet's vectors add to snippet.Usage. Only vectors that a client has
+// supplied count, and of two such vectors only the larger. If both counted, an owner who has reached its quota couldn't
+// supply the vectors of a new model.
 func (m *SnippetMeta) ChargedVectorBytes(c *snippet.Collection) int {
 	bytes := m.ClientVectorBytes(dimensionOf(c, m.firstSpace(c.ID)))
 	if m.Second.isStored() && !m.Second.ByEmbedder {
@@ -81,7 +85,8 @@ func (m *SnippetMeta) promote() {
 	}
 }
 
-// AsServed returns a meta row whose first vector is the one that readers get. It may be m itself.
+// AsServed returns the meta row as readers should see it: the fields of the first vector describe the vector of the
+// serving generation. It returns m itself if that is already so, and otherwise a copy.
 func (m *SnippetMeta) AsServed(c *snippet.Collection) *SnippetMeta {
 	return m.servedFrom(c.ID, c.VectorSpace())
 }
@@ -108,7 +113,8 @@ func (s session) asServed(coll uint32, metas []*SnippetMeta) (space uint32, err 
 	return space, err
 }
 
-// servingSpace is readServingSpace, but usually finds the collection in memory, because the caller has just read it.
+// servingSpace returns the same as readServingSpace. It usually needs no read, because the caller has just read the
+// collection, which is therefore cached.
 func (s session) servingSpace(coll uint32) (uint32, error) {
 	if state := s.v.settled; state != nil {
 		if c := state.collection.Load(); c != nil && c.ID == coll {
@@ -128,7 +134,7 @@ func readCollectionOfSpace(r reader, space uint32) (uint32, error) {
 	return readMappedID(r, metaSpace, space)
 }
 
-// readMappedID reads a row that maps an id to another. Without a row, the id stands for itself.
+// readMappedID reads a row that maps one id to another. If there is no such row, it returns id unchanged.
 func readMappedID(r reader, kind byte, id uint32) (uint32, error) {
 	row, err := r.get(cfMeta, appendMappingKey(r.key(), kind, id))
 	switch {
@@ -168,8 +174,8 @@ func spacesOf(c *snippet.Collection) []uint32 {
 	return slices.DeleteFunc(all, func(space uint32) bool { return space == 0 })
 }
 
-// MoveSpaces records that a collection's generations have changed. A space that it gives up must be empty. The caller
-// writes the collection.
+// MoveSpaces updates the rows that map a collection to its spaces and back, after its generations have changed. A space
+// that is in before but not in after must hold no vectors. The caller must store the collection itself.
 func (b *Batch) MoveSpaces(before, after *snippet.Collection) error {
 	if err := b.usable(); err != nil {
 		return err
@@ -201,7 +207,8 @@ func (b *Batch) dropSpace(space uint32) {
 	b.indexed.droppedSpaces = append(b.indexed.droppedSpaces, space)
 }
 
-// deleteMapping deletes a row that most collections don't have, and leaves no tombstone for these.
+// deleteMapping deletes a mapping row if it exists. Most collections have none, and a blind deletion would leave a
+// needless tombstone.
 func (b *Batch) deleteMapping(kind byte, id uint32) {
 	if mapped, err := readMappedID(b, kind, id); err != nil {
 		b.fail(err)
@@ -210,11 +217,12 @@ func (b *Batch) deleteMapping(kind byte, id uint32) {
 	}
 }
 
-// PutSecondVector writes a snippet's vector of the waiting generation, and updates m, which the caller writes. second
-// needs no digest. v is nil for a refusal. The snippet must have no retired vector.
+// PutSecondVector writes a snippet's vector of the waiting generation. It updates m, which the caller must then store.
+// It computes second.Digest itself. If second.Refused is set, v is nil. The snippet must have no vector of a retired
+// generation (see Retire).
 func (b *Batch) PutSecondVector(d *snippet.Document, m *SnippetMeta, second SecondVector, v snippet.Vector) {
 	if b.usable() != nil {
-		return // writing m returns the error
+		return // the caller gets the error when it stores m
 	}
 	if second.Refused {
 		b.DropSecondVector(d, m)
@@ -237,7 +245,7 @@ func (b *Batch) SecondVector(d *snippet.Document, m *SnippetMeta) snippet.Vector
 	return bytes.Clone(row)
 }
 
-// DropSecondVector deletes a snippet's second vector, if it has one, and updates m, which the caller writes.
+// DropSecondVector deletes a snippet's second vector, if any. It updates m, which the caller must then store.
 func (b *Batch) DropSecondVector(d *snippet.Document, m *SnippetMeta) {
 	if m.Second.isStored() {
 		b.eraseVector(m.Second.Space, d.Owner, m.Number)
@@ -245,8 +253,8 @@ func (b *Batch) DropSecondVector(d *snippet.Document, m *SnippetMeta) {
 	m.Second = SecondVector{}
 }
 
-// Retire deletes a snippet's vector of the retired generation, and makes the serving one its first. It updates m, which
-// the caller writes if it has changed.
+// Retire deletes a snippet's vector of the retired generation. If the snippet's second vector belongs to the serving
+// generation, that vector becomes the first. Retire updates m, and the caller must store m if it has changed.
 func (b *Batch) Retire(c *snippet.Collection, d *snippet.Document, m *SnippetMeta) {
 	if !c.Retiring() || b.usable() != nil {
 		return
@@ -255,7 +263,7 @@ func (b *Batch) Retire(c *snippet.Collection, d *snippet.Document, m *SnippetMet
 		b.DropVector(c.ID, d, m)
 	}
 	switch m.Second.Space {
-	case c.Retired.Space: // the change was cancelled
+	case c.Retired.Space: // the change of model was cancelled, so the new model's vector is the retired one
 		b.DropSecondVector(d, m)
 	case c.VectorSpace():
 		m.promote()
@@ -308,8 +316,9 @@ func (v *View) WithWaitingVector(
 	return nil
 }
 
-// WithoutVector is Unembedded for the generation that serves in c, which may be a result of Collection.Waiting. It is
-// exact while the collection retires a generation, too.
+// WithoutVector is like Unembedded, but checks for vectors in c.VectorSpace(). To find the texts that the waiting
+// generation lacks, pass the result of Collection.Waiting. Unlike Unembedded, it is also exact while the collection is
+// retiring a generation.
 func (v *View) WithoutVector(
 	ctx context.Context, c *snippet.Collection, from, to uint64,
 ) ([]snippet.NumberedText, error) {

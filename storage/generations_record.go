@@ -2,7 +2,8 @@ package storage
 
 import "github.com/snipdb/snipdb/storage/snippet"
 
-// The records of generations. Each is absent if there is no such generation, so that other rows keep their bytes.
+// This file converts generations to and from their stored records. A record is omitted if its generation doesn't exist,
+// so it adds no bytes to the rows of a collection that isn't changing its model.
 
 func nextRecord(c *snippet.Collection) *NextGenerationRecord {
 	if !c.Changing() {

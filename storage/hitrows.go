@@ -28,8 +28,8 @@ func (s *searchView) cached(cf int, key []byte) ([]byte, error) {
 	return row, nil
 }
 
-// numbersKey returns the key under which the row cache has a document's snippet numbers, given the key of one of its
-// meta rows: that key without the snippet's index.
+// numbersKey returns the row cache's key for a document's snippet numbers. It is the key of any of the document's meta
+// rows, without the snippet index at the end.
 func numbersKey(metaKey []byte) []byte { return metaKey[:len(metaKey)-4] }
 
 // SnippetNumbers implements search.View. Once a search has asked for all numbers of a document, the row cache has them
@@ -38,7 +38,8 @@ func (s *searchView) SnippetNumbers(
 	ctx context.Context, coll uint32, d *snippet.Document, from, to int,
 ) ([]uint64, error) {
 	cache := s.v.db.hitRows
-	key := func() []byte { return numbersKey(appendSnippetKey(s.key(), coll, d, 0)) } // a read overwrites s.key
+	// The key is built anew for each use, because any read overwrites the buffer that s.key returns.
+	key := func() []byte { return numbersKey(appendSnippetKey(s.key(), coll, d, 0)) }
 	numbers := make([]uint64, 0, to-from)
 	if row := cache.Get(cfSnippetMeta, key(), s.Index(), s.scratch.value); len(row) == 8*d.SnippetCount {
 		for i := from; i < to; i++ {

@@ -144,7 +144,8 @@ func changeAtRandom(t *testing.T, b *Batch, r *rand.Rand, nowMs int64) {
 	}
 }
 
-// Searches run at once or several commits after they began, so old views fill the cache for new ones and vice versa.
+// Some searches run as soon as they have their view, and others several commits later. So old views fill the cache that
+// new views read, and vice versa.
 //
 //test:long
 func TestSearchesFindTheSameWithTheRowCache(t *testing.T) {

@@ -12,7 +12,8 @@ type indexed struct {
 	textindex.Changes
 	vectors   []vectorChange
 	documents docindex.Changes
-	// The vector cache needs no more vectors of these spaces. Those of a retired one are still being deleted.
+	// The vector cache can forget these spaces. The stored vectors of a dropped space are gone, whereas later commits
+	// delete the vectors of a retired space.
 	retiredSpaces, droppedSpaces []uint32
 }
 
@@ -23,7 +24,8 @@ type indexedLen struct {
 	retiredSpaces, droppedSpaces                                         int
 }
 
-// vectorChange is a vector that was set, with its offset in the batch, or removed if len is 0.
+// vectorChange records that a vector was written or deleted. off and len locate a written vector in the batch's values.
+// len is 0 for a deletion.
 type vectorChange struct {
 	space    uint32
 	owner    snippet.Owner

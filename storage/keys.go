@@ -59,8 +59,8 @@ const (
 	metaSystem     = 's'
 	metaHash       = 'h' // alone: the state hash; with a collection's id: its sum
 	metaPoints     = 't' // the newest points of the state hash
-	metaServing    = 'v' // the space of a collection's serving vectors, unless that is its id
-	metaSpace      = 'w' // the collection to which a space belongs, unless the space is its id
+	metaServing    = 'v' // a collection's serving space; no row if the space equals the collection's id
+	metaSpace      = 'w' // the collection that a space belongs to; no row if their ids are equal
 
 	idemRow   = 'k'
 	idemQueue = 'q'
@@ -85,7 +85,8 @@ const (
 	listIDEntry      = 's' // the id index: only with several shards
 	listUsage        = 'q' // the usage of owners: only in collections that have had a quota
 
-	// Backdated documents are in these instead of listUpdated and listOwnerUpdated. See list_backdated.go.
+	// Backdated documents are in the following listings instead of listUpdated and listOwnerUpdated. See
+	// list_backdated.go.
 	listBackdated      = 'U' // by time of the last change
 	listOwnerBackdated = 'V'
 	listSaved          = 'S' // by Document.SavedMs

@@ -126,7 +126,7 @@ func TestAnApproximateCollectionHasTheBytesOfTheGoldenFile(t *testing.T) {
 	golden(t, "encodings-v3.golden", fmt.Sprintf("value  CollectionRecord  %s\n", hex.EncodeToString(row)))
 }
 
-// What came with format level 10.
+// This test covers the keys and records that format level 10 introduced.
 func TestGenerationsAndBackdatingHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	var coll CollectionRecord
 	coll.set(&snippet.Collection{

@@ -77,7 +77,8 @@ type listing struct {
 	flags    int
 	turn     turn
 	meter    snippet.Meter // is charged for the documents that are kept
-	// byField is set for an order by a field of the metadata. The rows are then those of the order by id.
+	// byField is set if the listing is ordered by a metadata field. Such a listing scans the rows in id order, and
+	// sorts the documents itself.
 	byField *snippet.FieldOrder
 }
 
@@ -164,7 +165,7 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	if l.byField != nil {
 		return l.pageByField(ctx, s)
 	}
-	// The scan of a listing by a time begins and ends at the bounds of that time.
+	// If the query bounds the same time that it is ordered by, only the rows within those bounds are scanned.
 	byCreated := l.q.Order == snippet.ByCreated || l.q.Order == snippet.ByCreatedDesc
 	byUpdated := l.q.Order == snippet.ByUpdated || l.q.Order == snippet.ByUpdatedDesc
 	indexable := l.q.Filter != nil ||
@@ -320,7 +321,7 @@ func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches
 	// One more than the limit shows whether there is another page. Undecided documents may not match, and then more
 	// are needed.
 	for want := p.q.Limit + 1; ; want *= 4 {
-		after := *p.last // the scan has offered documents before it gave up
+		after := *p.last // never nil: the scan has offered some documents before switching to the index
 		after.UpdatedMs = after.ChangedMs(p.q.BySaved)
 		ids := m.Page(p.q.Order, &after, want)
 		for _, id := range ids {
@@ -346,7 +347,7 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 	type placed struct {
 		key []byte
 		id  string
-		d   *snippet.Document // nil if it must be read again
+		d   *snippet.Document // nil if the document wasn't kept, and must be read again
 	}
 	var list []placed
 	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) error {
@@ -354,7 +355,8 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		if bytes.Compare(key, l.lo) < 0 || l.hi != nil && bytes.Compare(key, l.hi) >= 0 {
 			return nil
 		}
-		if len(list) >= l.q.Limit { // a short page must not take the memory of all matches
+		// Keep at most one page of documents in memory. Of further matches, keep only the key and the id.
+		if len(list) >= l.q.Limit {
 			list = append(list, placed{key, d.ID, nil})
 			return nil
 		}

@@ -9,17 +9,20 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The listing by the last change has two versions: by Document.UpdatedMs and by Document.SavedMs. These differ only for
-// backdated documents. So listUpdated has the other documents, and serves both versions, while a backdated document has
-// a row in listBackdated and one in listSaved. A scan merges listUpdated with one of the two, and skips no row.
+// Documents can be listed by their last change in two ways: by Document.UpdatedMs or by Document.SavedMs. For most
+// documents the two times are equal, so one row in listUpdated serves both orders. A backdated document instead has one
+// row in listBackdated (by UpdatedMs) and one in listSaved (by SavedMs). A scan merges listUpdated with whichever of
+// these two matches its order, so it never reads a row that it has to discard.
 
-// timeRows is a document's place in the listing of all documents and in that of its owner.
+// timeRows identifies a document's two rows for one time: in the listing of all documents, and in its owner's listing.
+// all and owned are the kinds of these listings.
 type timeRows struct {
 	all, owned byte
 	ms         int64
 }
 
-// updateRows returns a document's rows in the listings by the last change. The second is zero unless it is backdated.
+// updateRows returns a document's rows in the listings by last change. The second element is zero unless the document
+// is backdated.
 func updateRows(d *snippet.Document) [2]timeRows {
 	if !d.Backdated {
 		return [2]timeRows{{listUpdated, listOwnerUpdated, d.UpdatedMs}}
@@ -27,7 +30,8 @@ func updateRows(d *snippet.Document) [2]timeRows {
 	return [2]timeRows{{listBackdated, listOwnerBackdated, d.UpdatedMs}, {listSaved, listOwnerSaved, d.SavedMs()}}
 }
 
-// moveUpdateRows replaces the rows of before with those of d. Either may be nil.
+// moveUpdateRows updates the listings by last change when the document before becomes d. before is nil for a new
+// document, and d is nil for a deleted one.
 func (b *Batch) moveUpdateRows(coll uint32, d, before *snippet.Document) {
 	var old, current [2]timeRows
 	if before != nil {
@@ -49,8 +53,8 @@ func (b *Batch) moveUpdateRows(coll uint32, d, before *snippet.Document) {
 	}
 }
 
-// backdatedKind returns the listing that has the documents which one by the last change lacks. For any other listing,
-// it returns 0.
+// backdatedKind returns the listing of backdated documents that a scan must merge into listUpdated or listOwnerUpdated.
+// For any other kind, it returns 0.
 func backdatedKind(kind byte, bySaved bool) byte {
 	switch {
 	case kind == listUpdated && bySaved:
@@ -68,19 +72,21 @@ func backdatedKind(kind byte, bySaved bool) byte {
 // kindOffset is the position of the kind in a key of the listing family: it follows the collection's id.
 const kindOffset = 4
 
-// listingRows is rows for a range within one listing. In a listing by the last change, it merges the backdated
-// documents in, with keys as if they were in that listing.
+// listingRows is like session.rows, for a range within one listing. If the listing is by last change, it merges in the
+// rows of backdated documents, and rewrites their keys to look like keys of the scanned listing.
 func (s session) listingRows(
 	ctx context.Context, lo, hi []byte, flags int, bySaved bool, failed *error,
 ) iter.Seq2[[]byte, []byte] {
 	kind := lo[kindOffset]
 	other := backdatedKind(kind, bySaved)
-	if other == 0 || bytes.Compare(lo, hi) >= 0 { // the start of an empty range may be in the next listing
+	// An empty range isn't merged, because its lo may lie in the following listing, and kind would then be wrong.
+	if other == 0 || bytes.Compare(lo, hi) >= 0 {
 		return s.rows(ctx, cfListing, lo, hi, flags, failed)
 	}
 	inOther := func(bound []byte) []byte {
 		bound = bytes.Clone(bound)
-		bound[kindOffset] += other - kind // the end of a whole listing has the next kind
+		// Add the difference instead of assigning, because the upper bound of a whole listing has kind+1 here.
+		bound[kindOffset] += other - kind
 		return bound
 	}
 	direction := 1
@@ -92,7 +98,8 @@ func (s session) listingRows(
 		defer backdated.close()
 		otherKey, otherValue, more := backdated.next()
 		var renamed []byte
-		// catchUp yields the backdated rows that come before a key, or all if that is nil. It reports whether to go on.
+		// catchUp yields the backdated rows that come before key, or all remaining ones if key is nil. It reports
+		// whether the scan should continue.
 		catchUp := func(key []byte) bool {
 			for ; more; otherKey, otherValue, more = backdated.next() {
 				renamed = append(renamed[:0], otherKey...)

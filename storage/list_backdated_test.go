@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The documents 0 to 299 were changed at their numbers' times. The odd ones are backdated, in the reverse order. The
-// filter keeps so few that a listing goes on with an index.
+// Document i, from 0 to 299, has the update time i. The odd documents are backdated, and their SavedMs runs in the
+// opposite order. The filter matches so few documents that a listing switches from its scan to an index.
 func TestBackdatedDocumentsAreListedAtBothTimes(t *testing.T) {
 	t.Parallel()
 	o := small()

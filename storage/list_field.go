@@ -10,8 +10,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// No stored index has the order of a metadata field, so each page is a top-N heapsort of the matching documents that
-// follow its cursor. Their values come from the filter index if there is one, and otherwise from the documents.
+// No stored index is sorted by a metadata field, so each page is a top-N heapsort of the matching documents that follow
+// the cursor. A document's sort key is called its place. The field's values come from the filter index if there is one,
+// and otherwise from the documents.
 
 // newFieldListing is newListing for an order by a field.
 func newFieldListing(coll uint32, q snippet.ListQuery, order *snippet.FieldOrder) (*listing, error) {
@@ -27,7 +28,8 @@ func newFieldListing(coll uint32, q snippet.ListQuery, order *snippet.FieldOrder
 	return l, nil
 }
 
-// pageByField reads a page in the order of a field. It never ends early, because any document may be the first.
+// pageByField reads a page that is ordered by a metadata field. It must examine every matching document, because any of
+// them may sort first.
 func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPage, err error) {
 	first := &firstPlaces{limit: l.q.Limit + 1} // one more shows whether there is another page
 	if l.q.Cursor != "" {
@@ -59,7 +61,7 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 	return page, nil
 }
 
-// offerPlaces offers the places of all matching documents.
+// offerPlaces passes the place of every matching document to first.offer.
 func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces) error {
 	if err := l.turn.acquire(ctx); err != nil {
 		return err
@@ -84,8 +86,8 @@ func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces
 	})
 }
 
-// offerScanned is offerPlaces without the filter index. It reads the few candidates that a stored index names, or else
-// all documents of the owners or of the collection.
+// offerScanned does the work of offerPlaces when there is no filter index. If a stored index narrows the query down to
+// a few candidates, it reads only those. Otherwise it reads all documents of the owners or of the collection.
 func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlaces) error {
 	ids, err := s.candidateIDs(ctx, l.coll, l.selector, fewDocuments)
 	if err != nil {
@@ -109,7 +111,7 @@ func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlace
 	return err
 }
 
-// offerDocument offers the place of a document that was read, if it matches.
+// offerDocument passes d's place to first.offer if d matches the query.
 func (l *listing) offerDocument(ctx context.Context, d *snippet.Document, first *firstPlaces) error {
 	if err := l.turn.charge(ctx, 1); err != nil {
 		return err
@@ -121,14 +123,14 @@ func (l *listing) offerDocument(ctx context.Context, d *snippet.Document, first 
 	return err
 }
 
-// firstPlaces keeps the least places that follow a cursor's.
+// firstPlaces collects the smallest places (sort keys) that come after the cursor, up to limit of them.
 type firstPlaces struct {
 	after []byte // nil for the first page
 	limit int
 	heap  placeHeap
 }
 
-// offer copies a document's id and place if it is among the first.
+// offer keeps a copy of a document's id and place if the place is among the smallest so far.
 func (f *firstPlaces) offer(id, place []byte) {
 	switch {
 	case bytes.Compare(place, f.after) <= 0: // it was on an earlier page

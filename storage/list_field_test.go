@@ -10,9 +10,9 @@ import (
 )
 
 func TestListingsByAField(t *testing.T) {
-	long := `"z` + strings.Repeat("-", 300) // the filter index doesn't contain such a text
+	long := `"z` + strings.Repeat("-", 300) // too long for the filter index to store
 	tooLong := long + strings.Repeat("-", 2000)
-	// The values of a row are equal.
+	// The values within each inner slice sort as equal.
 	ascending := [][]string{
 		{"-1e300"}, {"-9007199254740993"}, {"-9007199254740992"}, {"-1.5"}, {"0", "-0.0", "0.0"}, {"2", "2.0"}, {"10"},
 		{"9999999999999999"}, {"1e16", "10000000000000000"}, {"10000000000000001"},
@@ -23,7 +23,7 @@ func TestListingsByAField(t *testing.T) {
 	}
 	withAndWithoutFilterIndex(t, func(t *testing.T, db *DB, ready func(*snippet.Collection)) {
 		var c *snippet.Collection
-		var rows [][]string // the ids of ascending
+		var rows [][]string // the documents' ids, grouped like the values in ascending
 		var last []string
 		commit(t, db, func(b *Batch) {
 			c = newCollection(t, b, "c")
@@ -45,7 +45,7 @@ func TestListingsByAField(t *testing.T) {
 			}
 			last = append(last, put(""), put(`{"a":1}`), put(`{"skip":`+long+`no"}`))
 			slices.Sort(last)
-			for range fewDocuments { // so many that a view without the index scans
+			for range fewDocuments { // enough documents to force a scan if there is no filter index
 				put(`{"a.b":1,"skip":` + long + `yes"}`)
 			}
 			must(t, b.PutCollection(c))

@@ -17,7 +17,8 @@ import (
 // maxMergedRows bounds the rows that a merge holds for all owners together: some hundred KiB with usual ids.
 const maxMergedRows = 4_096
 
-// mergedRows yields the rows of all owners between l.lo and l.hi. Like those bounds, the keys have no owner in them.
+// mergedRows yields the rows of the query's owners between l.lo and l.hi. It removes the owner from each key, so that
+// the keys have the same form as l.lo and l.hi.
 func (l *listing) mergedRows(ctx context.Context, s session, flags int, failed *error) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		runs := &runHeap{reverse: flags&scanReverse != 0}
@@ -104,7 +105,7 @@ func (r *ownerRun) refill(ctx context.Context, s session) (err error) {
 	return err
 }
 
-// runHeap has the run with the next row of the listing on top. No run in it has an empty batch.
+// runHeap is a heap whose top run holds the listing's next row. Every run in the heap has a non-empty batch.
 type runHeap struct {
 	runs    []*ownerRun
 	reverse bool
@@ -165,7 +166,9 @@ func (l *listing) possibleKeys(ctx context.Context, s session, id string) ([]str
 	if err != nil {
 		return nil, err
 	}
-	if keys == nil { // ids are per owner, and every owner of the collection may have this one
+	if keys == nil {
+		// Ids are unique only per owner, and more documents have this id than the query has owners. Building one key
+		// for each of the query's owners is then cheaper.
 		for _, owner := range l.q.Owners {
 			keys = append(keys, snippet.DocumentKey(id, owner))
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// listedKeys returns the keys of all pages of a listing that keep accepts.
+// listedKeys reads all pages of a listing, and returns the keys of the documents that keep accepts.
 func listedKeys(
 	t *testing.T, v *View, coll uint32, q snippet.ListQuery, keep func(snippet.Owner) bool,
 ) (keys []string) {

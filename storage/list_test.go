@@ -46,7 +46,7 @@ func TestEachDocumentIsListedOnce(t *testing.T) {
 					UpdatedMs: rapid.Int64Range(-2, 5).Draw(rt, "updated"),
 					Backdated: rapid.Bool().Draw(rt, "backdated"),
 				}
-				// An earlier version must leave no rows.
+				// Write an earlier version of the document first. Replacing it must remove its listing rows.
 				before := d
 				before.CreatedMs = rapid.Int64Range(-2, 5).Draw(rt, "created before")
 				before.Backdated = rapid.Bool().Draw(rt, "backdated before")

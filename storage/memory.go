@@ -4,8 +4,8 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/textindex"
 )
 
-// The floors of MemoryLimits.CacheShare. Below them, RocksDB would read its index blocks again for each row, and flush
-// after every few writes.
+// MemoryLimits.CacheShare doesn't shrink the caches below these sizes. With less, RocksDB would read its index blocks
+// again for each row, and flush after every few writes.
 const (
 	minBlockCacheBytes = 8 * mib
 	minMemtableBytes   = 16 * mib
@@ -17,8 +17,8 @@ func (o Options) SearchBytes() int64 {
 	return o.vectorBytes() + o.filterBytes() + o.postingsBytes() + o.deltaBytes()
 }
 
-// filterBytes is the memory limit of the filter indexes. A document takes about half as much there as its vector of 384
-// dimensions does in the vector cache, so both limits are reached together.
+// filterBytes is the memory limit of the filter indexes. A document takes about half as much memory in a filter index
+// as a vector of 384 dimensions takes in the vector cache, so both fill up at about the same time.
 func (o Options) filterBytes() int64 { return o.vectorBytes() / 2 }
 
 // postingsBytes is the memory limit of the text index's caches.
@@ -34,18 +34,20 @@ func (o Options) RowCacheBytes() int64 { return min(o.vectorBytes()/16, 128*mib)
 
 // MemoryLimits resize the caches of an open store. They change what reads cost, and not their results.
 type MemoryLimits struct {
-	// MemoryBytes and VectorBytes replace the options of these names. They must not be higher than those.
+	// MemoryBytes and VectorBytes override the fields of Options with the same names. They must not exceed the values
+	// with which the store was opened.
 	MemoryBytes, VectorBytes int64
 	// CacheShare, from 0 to 1, scales what is cheap to give up: the block cache, the memtables, the text index's caches
 	// and deltas, the row cache, and the vectors that are also in a spill file.
 	CacheShare float64
-	// IndexShare, from 0 to 1, scales what takes a scan of a collection to get back: the filter indexes, and the rest
-	// of the vector cache.
+	// IndexShare, from 0 to 1, scales the structures that only a scan of a collection can rebuild: the filter indexes,
+	// and the rest of the vector cache.
 	IndexShare float64
 }
 
-// SetMemoryLimits evicts what exceeds the limits, and keeps the caches within them from now on. That includes the parts
-// of Shared. Memtables shrink with the next write or Flush. The errors are those of Options.Validate.
+// SetMemoryLimits shrinks the caches to the limits, and keeps them there from now on. It also resizes the block cache
+// and the memtable budget in Shared. Memtables shrink with the next write or Flush. It returns the same errors as
+// Options.Validate.
 func (st *Store) SetMemoryLimits(l MemoryLimits) error {
 	st.resizing.Lock()
 	defer st.resizing.Unlock()
@@ -56,7 +58,7 @@ func (st *Store) SetMemoryLimits(l MemoryLimits) error {
 	}
 	st.memoryLimits = &l
 	blocks := scaled(int64(r.value("block_cache_bytes", -1).num), l.CacheShare, minBlockCacheBytes)
-	// Memtables shrink last, because smaller ones make more files to compact.
+	// Memtables shrink only once CacheShare is below 0.5, because smaller memtables make more files to compact.
 	memtableShare := min(2*l.CacheShare, 1)
 	memtables := scaled(int64(r.value("write_buffer_manager_bytes", -1).num), memtableShare, minMemtableBytes)
 	st.shared.resize(blocks, memtables)
@@ -68,7 +70,7 @@ func (st *Store) SetMemoryLimits(l MemoryLimits) error {
 	return nil
 }
 
-// inheritMemoryLimits gives a database that has become the live one the limits of the one before it.
+// inheritMemoryLimits applies the store's current memory limits to a database that has just become the live one.
 func (st *Store) inheritMemoryLimits(db *DB) {
 	st.resizing.Lock()
 	defer st.resizing.Unlock()
@@ -101,7 +103,7 @@ func (db *DB) resize(l MemoryLimits) {
 // resizeMemtables gives each column family the size of memtables that suits a new budget.
 func (db *DB) resizeMemtables(o Options) {
 	const name = "write_buffer_size"
-	r, _ := o.resolve() // SetMemoryLimits has checked them
+	r, _ := o.resolve() // SetMemoryLimits has validated the options
 	for cf, family := range db.n.families {
 		if err := db.n.db.SetOptionsCF(family.h, []string{name}, []string{r.value(name, cf).rocks}); err != nil {
 			db.log.Warn("can't resize the memtables", "component", "storage", "family", familyName(cf), "err", err)
@@ -109,7 +111,7 @@ func (db *DB) resizeMemtables(o Options) {
 	}
 }
 
-// scaled returns a share of a limit. The floor doesn't raise a limit that is below it.
+// scaled returns share*limit, but at least floor. A limit that is already below floor is returned unchanged.
 func scaled(limit int64, share float64, floor int64) int64 {
 	return max(int64(share*float64(limit)), min(limit, floor))
 }
@@ -118,8 +120,8 @@ func scaled(limit int64, share float64, floor int64) int64 {
 type MemoryUse struct {
 	// Caches is what MemoryLimits can free.
 	Caches int64
-	// Required grows with the data and has no limit, because searches can't do without it: the vocabularies, and the
-	// blocks that RocksDB has pinned.
+	// Required is the memory that searches can't do without: the vocabularies, and the blocks that RocksDB has pinned.
+	// It grows with the data and has no limit.
 	Required int64
 }
 

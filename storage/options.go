@@ -47,7 +47,7 @@ const minMemoryBytes = 64 << 20
 // defaultCloseTimeout is how long Close waits for pinned views.
 const defaultCloseTimeout = 30 * time.Second
 
-// Options configure a database. Once it is open, only Store.SetMemoryLimits changes any.
+// Options configure a database. They are fixed once it is open, except for those that Store.SetMemoryLimits changes.
 type Options struct {
 	// Profile chooses the defaults; empty means Default.
 	Profile Profile
@@ -58,9 +58,9 @@ type Options struct {
 	// to MemoryBytes. 0 means a quarter of the profile's memory. The text index caches an eighth
 	// as much in addition, but at least 16 MiB.
 	VectorBytes int64
-	// SegmentSnippets is how many new snippets the text index keeps in memory before it
-	// writes a segment. 0 means 16,384, and up to 65,536 in a burst of writes. More make writes
-	// cheaper and a restart slower, because it reads that many texts.
+	// SegmentSnippets is how many new snippets the text index keeps in memory before it writes a segment. 0 means
+	// 16,384, and up to 65,536 in a burst of writes. A higher value makes writes cheaper but a restart slower, because
+	// a restart reads the texts that aren't in a segment yet.
 	SegmentSnippets int
 	// Overrides sets single options by name ("block_size"), or for one
 	// column family ("embeddings.min_blob_size"). OptionDefaults lists the names.
@@ -257,20 +257,22 @@ func (r *resolved) value(name string, cf int) setting {
 	return v
 }
 
-// adaptDefault returns what replaces the profile's value of an option because of other settings, and the source to
-// show for it. That is empty if the profile's value applies.
+// adaptDefault adjusts the profile's value of an option if other settings require that. It returns the new value, and
+// the source to display for it. Both are empty if the profile's value applies.
 func (r *resolved) adaptDefault(name string, cf int, ofProfile string) (text, source string) {
 	switch name {
 	case "write_buffer_size":
-		// A busy column family must fill its own memtable before it fills the limit on all of them. At that limit,
-		// RocksDB flushes the others too, whose tiny files pile up in level 0 until writes are refused.
+		// A busy column family must fill its own memtable before all memtables together reach their limit. At that
+		// limit, RocksDB flushes the other families too, and their tiny files pile up in level 0 until writes are
+		// refused.
 		const share = 3
 		most := int64(r.value("write_buffer_manager_bytes", -1).num) / share / mib * mib
 		if size, _ := parseBytes(ofProfile); size > most {
 			return formatBytes(most), "memory budget"
 		}
 	case "blob_garbage_collection_age_cutoff":
-		// The threshold applies only to the files within the cutoff, so an explicit one gets RocksDB's default cutoff.
+		// The force threshold applies only to the blob files within the age cutoff. So if the operator has set a
+		// threshold, use RocksDB's default cutoff, which lets the threshold take effect.
 		if threshold := r.value("blob_garbage_collection_force_threshold", cf); threshold.source != r.from() {
 			return "0.25", threshold.source
 		}

@@ -21,7 +21,7 @@ import (
 type rep struct {
 	b     []byte
 	count uint32
-	// deletions are reported to the suspects once the batch is written.
+	// deletions is a sample of the deleted keys. It goes to suspects.deleted once the batch is written.
 	deletions deletionSample
 }
 
@@ -84,7 +84,7 @@ type overlay struct {
 	// rows are in the order in which the batch first used their keys, and byKey finds them.
 	rows  []row
 	byKey map[string]int32
-	// sorted are the indexes of the first rows, by key.
+	// sorted has indexes into rows, in key order. It lacks the rows added since the last call of between.
 	sorted []int32
 	ranges []tombstone
 	// keys is an arena for the keys of rows, which saves an allocation for each. It outlives a reset.
@@ -109,7 +109,7 @@ type rowState uint8
 
 const (
 	unknown rowState = iota
-	readSum          // the sum of the database's row; it is zero if there is none
+	readSum          // only the stored row's sum is known, which is zero if there is no such row
 	written
 	deleted
 )

@@ -114,7 +114,7 @@ func TestAPurgeNeedsRoomForACopy(t *testing.T) {
 	}
 }
 
-// RocksDB before 8.11 may keep blob files once no table refers to any of them.
+// RocksDB before 8.11 may fail to delete blob files when no table file refers to any blob file any more.
 func TestAPurgeRemovesTheBlobFilesOfTheLastVectors(t *testing.T) {
 	for name, deleteAll := range map[string]func(w *filled){
 		"each document": func(w *filled) { w.deleteEvery(1) },

@@ -24,12 +24,14 @@ const (
 	wasteShare = 5
 	// urgency is the factor by which that threshold drops when the disk is close to its low-water mark.
 	urgency = 10
-	// watchInterval is how often the disk is read during a compaction, which writes a few MB in that time.
+	// watchInterval is how often the free disk space is checked during a compaction. A compaction writes a few MB in
+	// that time.
 	watchInterval = 10 * time.Millisecond
 )
 
 // Reclaim compacts the live database if deleted data takes much of its files, or if the vectors are in many small
-// files. That may take minutes. It doesn't take the disk below Options.DiskLowBytes, unless the disk is there already.
+// files. That may take minutes. It doesn't let the free space fall below Options.DiskLowBytes, unless the free space is
+// below that mark already.
 //
 // snapshot is the size of the newest Raft snapshot in bytes. again tells the caller to take a new snapshot, even
 // after an error, because the old one has hard links to files that the database no longer needs.
@@ -37,8 +39,9 @@ func (st *Store) Reclaim(ctx context.Context, snapshot uint64) (again bool, err 
 	return st.reclaim(ctx, snapshot, false)
 }
 
-// ReclaimUrgently is Reclaim for a node that refuses writes for lack of space. A node does so a little above
-// Options.DiskLowBytes too. If there is too little room above that mark, the compactions may go below it.
+// ReclaimUrgently is Reclaim for a node that refuses writes for lack of space, which may happen while the free space is
+// still slightly above Options.DiskLowBytes. If the compactions have too little room above that mark, they may take the
+// free space below it.
 func (st *Store) ReclaimUrgently(ctx context.Context, snapshot uint64) (again bool, err error) {
 	return st.reclaim(ctx, snapshot, true)
 }
@@ -65,7 +68,8 @@ func (st *Store) reclaim(ctx context.Context, snapshot uint64, urgent bool) (aga
 		db.log.Info("compacting, to give the space of deleted data back", "component", "storage", "bytes", waste)
 		compact = func() error { return errors.Join(db.removeDeadFiles(ctx), db.compactAll(ctx, urgent)) }
 	case db.blobsAreFragmented() && db.blobCutoff(db.usualFloor()) == 1:
-		// RocksDB rewrites the oldest files first, and the small ones are the newest, so a part would be of no use.
+		// Merge only if there is room to rewrite all blob files. RocksDB rewrites the oldest files first, so a partial
+		// rewrite would miss the small files, which are the newest.
 		db.log.Info("merging many small files of vectors", "component", "storage")
 		compact = func() error {
 			return db.compactAbove(ctx, db.usualFloor(), func() error { return db.compactFamily(cfVectors, 1) })
@@ -159,7 +163,7 @@ func (db *DB) rows(cf int) uint64 {
 
 // compactAll compacts each column family, as far as there is room. For urgent, see Store.ReclaimUrgently.
 func (db *DB) compactAll(ctx context.Context, urgent bool) error {
-	// The floor is chosen once, because it would sink with the space that each compaction takes.
+	// Choose the floor only once. It depends on the free space, so it would otherwise sink after each compaction.
 	floor := db.reclaimFloor()
 	cramped := floor < db.usualFloor() || db.blobCutoff(floor) == 0
 	if urgent && cramped {
@@ -175,8 +179,8 @@ func (db *DB) compactAll(ctx context.Context, urgent bool) error {
 	return first
 }
 
-// compactFamily compacts a column family, and rewrites a share of the number of its blob files, the oldest first. With
-// a share above 0, it rewrites the last level as well.
+// compactFamily compacts a column family. blobs is the fraction of the family's blob files to rewrite, oldest first,
+// counted in files and not in bytes. If blobs is above 0, the last level is rewritten as well.
 func (db *DB) compactFamily(cf int, blobs float64) error {
 	var text *C.char
 	C.snip_compact(db.n.rocks(), db.n.cf(cf), C.double(blobs), &text)

@@ -3,11 +3,11 @@ package storage
 // #include "native.h"
 import "C"
 
-// This file rewrites the blob files, which have the vectors. RocksDB's check for free space before a compaction ignores
-// blob files, so their room is planned here.
+// This file rewrites the blob files, which hold the vectors. RocksDB's check for free space before a compaction ignores
+// blob files, so this file works out how many of them there is room to rewrite.
 
-// Each flush with vectors leaves a blob file, however few they are. The files are merged when there are
-// spareBlobFiles more than their bytes would fill at smallBlobFileBytes each.
+// Each flush that contains vectors creates a blob file, even for a single vector. The files are merged when their
+// number exceeds (total size / smallBlobFileBytes) + spareBlobFiles.
 const (
 	spareBlobFiles     = 256
 	smallBlobFileBytes = 8 * mib
@@ -19,15 +19,16 @@ func (db *DB) blobsAreFragmented() bool {
 	return db.familyProperty(cfVectors, "num-blob-files") > filled+db.limits.spareBlobFiles
 }
 
-// compactVectors drops the rows of deleted vectors, which tells RocksDB the garbage in each blob file. If there is much
-// garbage, it then rewrites as many blob files as fit above a floor.
+// compactVectors first compacts away the rows of deleted vectors, from which RocksDB learns how much garbage each blob
+// file has. If there is much garbage, it then rewrites as many blob files as it can while leaving floor bytes free.
 func (db *DB) compactVectors(floor int64) error {
 	if err := db.compactFamily(cfVectors, 0); err != nil {
 		return err
 	}
 	blobs := db.familyProperty(cfVectors, "live-blob-file-size")
 	waste := db.familyProperty(cfVectors, "live-blob-file-garbage-size")
-	// With half the usual threshold, because otherwise the next few deletions would start all compactions again.
+	// Doubling the waste halves the usual threshold. If garbage just below that threshold stayed, the next few
+	// deletions would start all compactions again.
 	if !db.worth(2*waste, blobs) {
 		return nil
 	}
@@ -38,14 +39,15 @@ func (db *DB) compactVectors(floor int64) error {
 	return db.compactFamily(cfVectors, cutoff)
 }
 
-// blobCutoff returns the largest age cutoff with which a rewrite of the blob files fits above a floor.
+// blobCutoff returns the largest age cutoff with which a rewrite of the blob files leaves floor bytes free.
 func (db *DB) blobCutoff(floor int64) float64 {
-	tables := db.familyProperty(cfVectors, "live-sst-files-size") // they point to the blobs, so they are rewritten too
+	// The table files point to the blobs, so they are rewritten too.
+	tables := db.familyProperty(cfVectors, "live-sst-files-size")
 	return ageCutoff(db.liveBlobBytes(), db.roomAbove(floor)-int64(tables))
 }
 
-// ageCutoff returns RocksDB's blob_garbage_collection_age_cutoff for as many of the oldest files as fit into some room.
-// RocksDB takes the cutoff as a share of the number of files, whatever their sizes.
+// ageCutoff returns the blob_garbage_collection_age_cutoff that selects as many of the oldest files as fit into room
+// bytes. RocksDB takes the cutoff as a fraction of the number of files, whatever their sizes.
 func ageCutoff(sizes []int64, room int64) float64 {
 	const nudge = 1e-6 // RocksDB rounds the number of files down, so a rounding error would cost a file
 	for fitting, size := range sizes {

@@ -63,7 +63,7 @@ func (w *filled) files() uint64 {
 	return s.LiveSSTBytes + s.BlobBytes
 }
 
-// leaveRoom sets the low-water mark above the free space, so that compactions may write about so much.
+// leaveRoom sets the low-water mark above the free space, such that compactions may write about the given bytes.
 func (w *filled) leaveRoom(bytes int64) {
 	db, release := w.DB()
 	defer release()
@@ -143,7 +143,8 @@ func TestNewRowsHideNoWaste(t *testing.T) {
 	w.reclaims(0, true, 55)
 }
 
-// The files of a deleted collection go without a compaction, but not while a view shows it, and no others do.
+// The files of a deleted collection are removed without a compaction, but only once no view sees the collection. The
+// files of other collections stay.
 //
 //test:long
 func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {

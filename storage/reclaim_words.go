@@ -7,15 +7,16 @@ import (
 	"github.com/linxGnu/grocksdb"
 )
 
-// This file frees the space of the segments that the text index has merged or rewritten. They are deleted by range,
-// which leaves no run of tombstones for a probe to find. It is part of the rounds of tombstones.go.
+// This file frees the disk space of the segments that the text index has merged or rewritten. Such segments are deleted
+// by range, which leaves no run of tombstones for the probes of tombstones.go to find. So each round of tombstones.go
+// also calls compactDropped.
 
-// Dropped segments are compacted away when they take 1/droppedShare of the text index's files. A compaction also copies
-// the rows that share these files, so it doesn't pay for less.
+// Dropped segments are compacted away once they take more than 1/droppedShare of the text index's files. Less waste
+// isn't worth a compaction, which also has to copy the live rows in the same files.
 const droppedShare = 5
 
-// dropped is told the ranges that the text index has deleted, after the write. Those beyond maxSuspects are left to
-// RocksDB.
+// dropped records ranges that the text index has deleted. Call it after the deletion is written. It keeps at most
+// maxSuspects ranges, and leaves the rest to RocksDB's own compactions.
 func (s *suspects) dropped(ranges []grocksdb.Range) {
 	if s == nil || len(ranges) == 0 {
 		return
@@ -45,7 +46,8 @@ func (db *DB) compactDropped(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var inFiles []grocksdb.Range // the others are compacted already, or go when their memtable is flushed
+	// A range that takes no space in files is compacted already, or disappears when its memtable is flushed.
+	var inFiles []grocksdb.Range
 	var waste uint64
 	var span keyRange
 	for i, r := range ranges {

@@ -224,7 +224,7 @@ type SnippetMeta struct {
 	// TextDigest and VectorDigest are digests of the text and the vector. VectorDigest is 0
 	// without a vector.
 	TextDigest, VectorDigest uint64
-	// Space is that of the vector; 0 stands for the collection's id.
+	// Space is the space of the first vector (see generations.go). 0 means that the space is the collection's id.
 	Space uint32
 	// Second is a further vector while the collection has two generations. The fields above describe the first.
 	Second SecondVector

@@ -33,8 +33,8 @@ func newFragmented(t *testing.T) (*filled, *DB) {
 	return w, db
 }
 
-// markBelow sets the low-water mark so many bytes below the space that is left. From then on, replaced files stay on
-// the disk, as they do for a Raft snapshot.
+// markBelow sets the low-water mark to the remaining space minus bytes. From then on, the files that a compaction
+// replaces stay on the disk, as they do when a Raft snapshot links to them.
 func markBelow(t *testing.T, db *DB, bytes int64) {
 	must(t, db.Flush())
 	must(t, db.n.db.DisableFileDeletions())

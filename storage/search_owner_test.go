@@ -82,7 +82,7 @@ func TestSmallOwnersFindTheSameWithTheirOwnIndex(t *testing.T) {
 	}
 }
 
-// Statistics are those of the searched owners, so the snippets of others must change no score.
+// Scores use only the statistics of the searched owners, so other owners' snippets must not change any score.
 func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
 	var results [2][]string
 	for i, others := range []int{0, 100} {
@@ -100,7 +100,7 @@ func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
 			}
 		})
 		if others > 0 {
-			must(t, db.Flush()) // only files count as large
+			must(t, db.Flush()) // the collection's size is judged by its files, not by the memtables
 		}
 		filter := parseFilter(t, `{"missing": {"$exists": false}}`)
 		q := snippet.Search{Text: "titles snipept 1", Typos: true, Owners: []snippet.Owner{owner(1)}, Filter: filter}

@@ -20,8 +20,9 @@ const (
 	fewDocuments = 1_000
 	// manyDocuments is the number of documents above which a scan is assumed to be quicker than reads by id.
 	manyDocuments = 20_000
-	// If the files of all documents have largeDocumentBytes, loading a filter index may take seconds. Owners with at
-	// most tinyOwnerDocuments don't start such a load, because reading their documents costs next to nothing.
+	// Once the files of the documents' column family reach largeDocumentBytes, loading a filter index may take seconds.
+	// A query whose owners have at most tinyOwnerDocuments documents doesn't start such a load, because reading those
+	// documents costs next to nothing.
 	largeDocumentBytes = 8 * mib
 	tinyOwnerDocuments = 64
 )
@@ -44,7 +45,8 @@ func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Sel
 	return index.Select(ctx, selector)
 }
 
-// worthAnIndex reports whether a query among some owners should ask for the filter index, which may start its load.
+// worthAnIndex reports whether a query for the given owners should ask for the filter index. Asking starts to load the
+// index if it isn't in memory.
 func (s session) worthAnIndex(ctx context.Context, coll uint32, owners []snippet.Owner) (bool, error) {
 	db := s.v.db
 	if len(owners) == 0 || len(owners) > tinyOwnerDocuments || db.filters.Has(coll) {

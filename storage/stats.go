@@ -115,7 +115,8 @@ func (db *DB) Stats() (Stats, error) {
 		Families:            make(map[string]FamilyStats, familyCount),
 		Options:             maps.Clone(*db.effective.Load()),
 	}
-	if s.BackgroundErrors > 0 { // RocksDB counts a compaction that only waits for room too
+	// RocksDB also counts a compaction that is merely waiting for disk space as an error, so subtract those.
+	if s.BackgroundErrors > 0 {
 		s.BackgroundErrors -= min(s.BackgroundErrors, db.postponedCompactions())
 	}
 	if db.damaged.Load() { // so that the alert and the doctor report a node that goes on with damaged data
@@ -157,7 +158,8 @@ const harmlessPressure = 0.5
 func (l *limits) pressure(cf int, f FamilyStats) float64 {
 	level0 := float64(f.L0Files) / l.l0Slowdown[cf]
 	if float64(f.L0Files) < l.l0Compaction[cf] {
-		// Only more writes would get these files compacted, so they must not be a reason to refuse any.
+		// There are too few level-0 files to trigger a compaction. Only further writes can change that, so these files
+		// must never cause writes to be refused.
 		level0 = min(level0, harmlessPressure)
 	}
 	p := max(level0, float64(f.PendingBytes)/l.pendingSoft[cf])

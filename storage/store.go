@@ -55,7 +55,7 @@ type Store struct {
 	serial int
 	// retiring counts old generations that wait for their readers.
 	retiring sync.WaitGroup
-	// resizing guards memoryLimits, which is nil until SetMemoryLimits is called. It is taken after changes.
+	// resizing guards memoryLimits, which is nil until SetMemoryLimits is called. Lock order: changes, then resizing.
 	resizing     sync.Mutex
 	memoryLimits *MemoryLimits
 }

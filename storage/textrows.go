@@ -210,7 +210,7 @@ func (v wordsView) OwnedTexts(
 	return v.ownedTexts(ctx, coll, o, v.get, failed)
 }
 
-// OwnedTexts reads through the row cache, where the search then finds the texts of its hits.
+// OwnedTexts reads through the row cache, so the texts are already cached when the search fetches its hits.
 func (r searchWords) OwnedTexts(
 	ctx context.Context, coll uint32, o snippet.Owner, failed *error,
 ) iter.Seq[*textindex.Text] {

@@ -52,7 +52,7 @@ type suspects struct {
 	keys [familyCount][]string
 	// sampled counts the samples of deleted keys since the last take.
 	sampled [familyCount]int
-	// ranges are those that the text index has deleted (reclaim_words.go).
+	// ranges are the key ranges that the text index has deleted (reclaim_words.go).
 	ranges []grocksdb.Range
 }
 
@@ -66,16 +66,16 @@ type deletedKey struct {
 	key []byte
 }
 
-// add is told every key that is deleted. It samples them by their hash, because the keys of a deletion follow a
-// pattern, of which every n-th one could always be of the same listing.
+// add is called for every deleted key, and samples the keys by their hash. Taking every n-th key would be biased:
+// deletions produce keys in a repeating pattern, so every n-th key might belong to the same listing.
 func (d *deletionSample) add(cf int, key []byte) {
 	if xxhash.Sum64(key)%deletionsPerSample == 0 {
 		*d = append(*d, deletedKey{cf, bytes.Clone(key)})
 	}
 }
 
-// deleted is told the sample of a batch after the batch is written. Any earlier, a round could begin during a slow
-// commit, find no tombstones yet, and forget the suspects.
+// deleted adds a batch's sample of deleted keys to the suspects. Call it only after the batch is written. Otherwise a
+// round could begin during a slow commit, find no tombstones yet, and forget the suspects.
 func (s *suspects) deleted(sample deletionSample) {
 	if s == nil || len(sample) == 0 {
 		return
@@ -114,7 +114,7 @@ func (s *suspects) put(cf, victim int, key []byte) {
 	s.signal()
 }
 
-// signal wakes the goroutine.
+// signal wakes the goroutine that compacts tombstones.
 func (s *suspects) signal() {
 	select {
 	case s.added <- struct{}{}:
@@ -201,7 +201,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 		}
 		return db.compactDropped(ctx)
 	})
-	if errors.Is(err, errNoRoom) { // scans report the tombstones again
+	if errors.Is(err, errNoRoom) { // nothing is lost, because later scans report the tombstones again
 		return nil
 	}
 	return err
@@ -210,7 +210,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
 // manyTombstones together.
 func (db *DB) compactSuspects(ctx context.Context, cf int) error {
-	var previous probedRange // from the previous suspect on
+	var previous probedRange // the range that was probed forward from the previous suspect
 	for _, suspect := range db.n.suspects.take(cf) {
 		if previous.hi != nil && suspect <= string(previous.hi) {
 			continue
@@ -236,16 +236,18 @@ func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 	return nil
 }
 
-// probedRange is a range with the number of its tombstones. A key is nil at the end of the family.
+// probedRange is a key range and the number of tombstones in it. A nil bound means that the range extends to that end
+// of the column family.
 type probedRange struct {
 	keyRange
 	tombstones int
 }
 
-// probeBefore probes the rows before a key. If it reaches the previous probe, it takes that one's result instead of
-// reading its rows again, because each backward step in a memtable is a search of its skip list.
+// probeBefore probes the rows before a key. If it reaches the range of the previous probe, it reuses that probe's
+// result instead of reading the rows again. Reading backward is slow, because each step searches the memtable's skip
+// list.
 func (n *native) probeBefore(cf int, key []byte, previous probedRange) (before probedRange, err error) {
-	if len(key) == 0 { // no row is before the empty key, and as a bound it would mean none
+	if len(key) == 0 { // no row precedes the empty key, and an empty upper bound would mean "unbounded"
 		return before, nil
 	}
 	before.hi = key
@@ -257,8 +259,8 @@ func (n *native) probeBefore(cf int, key []byte, previous probedRange) (before p
 	return before, err
 }
 
-// probe reads scanMaxFill rows from one end of a range. It returns the key of the last one, or nil if there are fewer,
-// and the number of tombstones on the way.
+// probe reads scanMaxFill rows from one end of a range, and counts the tombstones that it steps over. last is the key
+// of the last row read, or nil if the range has fewer than scanMaxFill rows.
 func (n *native) probe(cf int, r keyRange, direction int) (last []byte, tombstones int, err error) {
 	sc := n.newScan(cf, nil, r.lo, r.hi, direction|scanPast|scanKeysOnly, nil)
 	defer sc.close()

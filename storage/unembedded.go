@@ -21,7 +21,9 @@ func (v *View) Unembedded(ctx context.Context, coll uint32, from, to uint64) ([]
 	})
 }
 
-// unembedded returns the texts without a vector in a space. Unless countsLag, a document's counts usually tell.
+// unembedded returns the texts that have no vector in a space. A document's EmbeddedCount usually shows that all or
+// none of its snippets have vectors, which saves looking them up. countsLag means that EmbeddedCount is unreliable for
+// this space, so every vector is looked up.
 func (s session) unembedded(
 	ctx context.Context, coll, space uint32, countsLag bool, from, to uint64,
 ) (list []snippet.NumberedText, err error) {

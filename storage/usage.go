@@ -35,8 +35,8 @@ func (r *UsageRow) covers(id string) bool { return r.CountedTo == "" || id <= r.
 // complete reports whether the row exists and covers all documents of its owner.
 func (r *UsageRow) complete() bool { return r != nil && r.CountedTo == "" }
 
-// UsedBytes returns how much a snippet counts in snippet.Usage. dimension is that of its collection, which has one
-// generation of vectors.
+// UsedBytes returns how many bytes a snippet adds to snippet.Usage. dimension is the collection's dimension. The
+// collection must have only one generation of vectors.
 func (m *SnippetMeta) UsedBytes(dimension int) int {
 	return m.ContentLength + m.ClientVectorBytes(dimension)
 }

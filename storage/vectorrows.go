@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What the vector cache gets of the database: the stored vectors, and their digests. The cache knows a collection by
-// the space of its vectors.
+// This file gives the vector cache access to the stored vectors and their digests. The number by which the cache
+// identifies a collection is the space of its vectors (see generations.go), which may differ from the collection's id.
 
 // vectorOptions returns the options of the vector cache.
 func (db *DB) vectorOptions() vectorcache.Options {
@@ -62,7 +62,8 @@ func (db *DB) warm() {
 			"err", err)
 		return
 	}
-	for _, c := range colls { // so that the first searches after a switch needn't wait
+	// Load the waiting generations too, so that the first searches after the switch to a new model needn't wait.
+	for _, c := range colls {
 		if c.Changing() {
 			colls = append(colls, *c.Waiting())
 		}
@@ -256,7 +257,8 @@ func (s session) vectors(ctx context.Context, r keyRange, failed *error) iter.Se
 	}
 }
 
-// vectorDigests yields the digests of a space's vectors in a range of the snippets' meta rows, as rows does.
+// vectorDigests scans a range of the snippets' meta rows, and yields the digest of each vector in the given space. Like
+// session.rows, it reports an error in failed.
 func (s session) vectorDigests(
 	ctx context.Context, coll, space uint32, r keyRange, failed *error,
 ) iter.Seq2[vectorcache.Key, uint64] {
@@ -276,8 +278,8 @@ func (s session) vectorDigests(
 	}
 }
 
-// vectorsOf returns the fields of a meta row that locate its vectors and have their digests. It picks them, because
-// decoding all rows in full would take most of a node's startup time.
+// vectorsOf decodes only those fields of a meta row that locate the snippet's vectors and hold their digests. Decoding
+// every row in full would take most of a node's startup time.
 func vectorsOf(row []byte) (m SnippetMeta, err error) {
 	for rest := row; len(rest) > 0; {
 		field, kind, n := protowire.ConsumeTag(rest)
@@ -307,7 +309,7 @@ func vectorsOf(row []byte) (m SnippetMeta, err error) {
 			m.Number = value
 		case 11:
 			m.Space = uint32(value)
-		case 12: // a second vector is rare
+		case 12: // a second vector is rare, so decoding the whole row is cheap enough
 			whole, err := decodeSnippetMeta(row)
 			if err != nil {
 				return m, err

@@ -143,7 +143,8 @@ func idsOf(r *snippet.SearchResult) (ids []string) {
 	return ids
 }
 
-// An approximate search misses few of the nearest vectors, and says so. Its pages have each hit once.
+// An approximate search misses few of the nearest vectors, and its result is marked as approximate. No hit appears on
+// two pages.
 //
 //test:long
 func TestApproximateSearch(t *testing.T) {
@@ -249,7 +250,7 @@ func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 	}
 }
 
-// So many vectors may be equal that the index can't tell which are the nearest. Then the search is exact.
+// If so many vectors are equal that the index can't tell which are the nearest, the search falls back to an exact scan.
 //
 //test:long
 func TestApproximateSearchAmongEqualVectors(t *testing.T) {
@@ -475,8 +476,9 @@ func replaceVector(tb testing.TB, b *Batch, c *snippet.Collection, id string, v 
 	must(tb, b.PutDocument(c.ID, d, d))
 }
 
-// A start matches the spill file with the digests in the snippets' rows, and reads only the other vectors. A restored
-// state comes without a file. Searches find the same in every case, also if the vectors stay in the file.
+// At startup, the cache checks the spill file against the digests in the snippets' meta rows, and reads from the
+// database only the vectors that the file lacks. A restored state has no spill file. Searches find the same hits in
+// every case, even if the vectors don't fit into memory and stay in the file.
 //
 //test:long
 func TestAStartReadsTheSpillFile(t *testing.T) {

@@ -16,7 +16,8 @@ type contentFamily struct {
 	noun string
 	// strays describes the rows that no snippet refers to.
 	strays string
-	// rows yields the key and the digest of each row of a snippet. A key is built in buf, and valid until the next one.
+	// rows yields the key and the digest of each row that a snippet has in this family. Each key is built in buf, and
+	// is valid only until the next key is yielded.
 	rows func(buf []byte, s *verifiedSnippet) iter.Seq2[[]byte, uint64]
 	// content returns the part of a row that the digest covers, or nil if the row is missing or malformed.
 	content func(row []byte) []byte
@@ -111,11 +112,12 @@ func (r *verifier) digestSum(cf int, key []byte, digest uint64) snippet.Sum {
 	return rowSum(&r.hasher, cf, key, value[:])
 }
 
-// contents scans a family. Only if its sum isn't the expected one does it search for the rows that differ.
+// contents scans a family and sums the digests of its rows. Only if the sum differs from expected, or a row is
+// malformed, does it search for the damaged rows.
 func (r *verifier) contents(f contentFamily, expected snippet.Sum) error {
 	var found snippet.Sum
 	var rows int64
-	malformed := false // such a row would have the digest of an empty one
+	malformed := false // tracked separately, because a malformed row has the same digest as empty content
 	err := r.each(f.cf, func(key, row []byte) error {
 		rows++
 		content := f.content(row)
@@ -129,7 +131,8 @@ func (r *verifier) contents(f contentFamily, expected snippet.Sum) error {
 	return r.nameDamage(f, rows)
 }
 
-// nameDamage looks up each snippet's row in a family of so many rows. It reports those that are wrong or left over.
+// nameDamage looks up each snippet's rows in a family, and reports those that are wrong or missing. rows is the
+// family's total number of rows, from which it also learns how many belong to no snippet.
 func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 	named := false
 	err := r.each(cfSnippetMeta, func(metaKey, value []byte) error {
@@ -162,7 +165,7 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 		return err
 	case rows > 0:
 		r.problem("%d %s", rows, f.strays)
-	case !named: // every lookup succeeds if two snippets share a row, for example
+	case !named: // the sums differ although every lookup succeeded, for example because two snippets share a row
 		r.problem("the rows of %s don't match the snippets one to one", familyName(f.cf))
 	}
 	return nil

@@ -154,7 +154,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 	}
 }
 
-// Looking up each snippet's rows is most of the cost of a check, so an intact family must do without it.
+// Looking up each snippet's rows would be most of the cost of a check, so an intact family must need no lookups.
 func TestVerifyLooksUpRowsOnlyToNameDamage(t *testing.T) {
 	db, c, d := hashedDB(t)
 	for cf, key := range map[int][]byte{

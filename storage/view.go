@@ -319,7 +319,7 @@ func (v *View) Snippets(
 		}
 		from, metas = from+n, metas[n:]
 	}
-	vectorBytes := 0 // the meta rows don't have this size
+	vectorBytes := 0 // the vectors are charged only now, because the meta rows don't record their size
 	for i := range list {
 		vectorBytes += len(list[i].Vector)
 	}

@@ -110,7 +110,8 @@ type prober struct {
 	// filter has the words of the filter's bitset from the snippet number filterBase on, or is nil.
 	filter     []uint64
 	filterBase uint64
-	// base is <query,mean>, which the estimates lack. norm is the length of the centred query, and square its square.
+	// base is <query,mean>, which must be added to an estimate to get a score. norm is the length of the centred query,
+	// and square is norm².
 	base         float64
 	norm, square float32
 	// order has the ids of the lists that aren't empty, the most promising first. The first refined of them are

@@ -353,7 +353,8 @@ func TestApproximateKernelsAgree(t *testing.T) {
 	}
 }
 
-// New vectors are found before and after they are indexed. Deleted ones are not, and don't hide the others.
+// New vectors are found both before and after they are indexed. Deleted vectors are never found, and don't crowd live
+// vectors out of the result.
 //
 //test:long
 func TestTheIndexFollowsItsSet(t *testing.T) {

@@ -92,7 +92,8 @@ func DecodeAssignments(data []byte, v *View, vectors int) (*Assignments, error) 
 	return a, nil
 }
 
-// unchanged yields the row in a view and the lists of each vector that wasn't deleted or replaced.
+// unchanged yields each vector that hasn't been deleted or replaced since the assignments were made: its row in v, and
+// the inverted lists that it is assigned to.
 func (a *Assignments) unchanged(v *View) iter.Seq2[Row, assignment] {
 	return func(yield func(Row, assignment) bool) {
 		digests := make([][]uint64, len(v.chunks))

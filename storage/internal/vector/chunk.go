@@ -9,10 +9,10 @@ import (
 	"unsafe"
 )
 
-// Chunk is a part of a set with a fixed capacity.
+// Chunk holds consecutive rows of a set. Its capacity is fixed.
 type Chunk struct {
 	used atomic.Int32
-	// hasDeleted spares searches a look at the states of most chunks.
+	// hasDeleted is set once any row is deleted. While it is false, searches needn't check the rows' states.
 	hasDeleted atomic.Bool
 	dim        int // of the rows, padded
 	// block points to the chunk's Block. It is nil while the rows are only in the spill file.
@@ -34,16 +34,16 @@ const (
 	cacheLine   = 64
 )
 
-// rowState says whose vector a row is, and until when.
+// rowState records who owns a row, and when the row was deleted.
 type rowState struct {
 	// deleted is the first version of the set (view.go) that doesn't have the row.
 	deleted atomic.Uint32
 	owner   uint32
-	// previous is the row that the snippet had before, or noRow.
+	// previous is the row of the snippet's previous vector, or noRow.
 	previous Row
 }
 
-// never is rowState.deleted of a row that isn't deleted.
+// never is the value of rowState.deleted for a row that isn't deleted.
 const never = math.MaxUint32
 
 // bookkeepingBytes is the memory of a row outside the Block: its snippet number and its state.

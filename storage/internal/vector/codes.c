@@ -46,11 +46,11 @@ float snip_codes_floor(const snip_query* q) {
 
 #define AVX2 __attribute__((target("avx2")))
 
-// The step that loses least of normally distributed values, in standard
-// deviations.
+// The quantization step that minimizes the error for normally distributed
+// values, in standard deviations.
 #define BEST_STEP 0.34f
 
-// A scan prefetches so many bytes ahead.
+// How many bytes ahead a scan prefetches.
 #define AHEAD 4096
 
 int snip_codes_supported(int level) { return level >= SNIP_AVX2; }
@@ -90,7 +90,7 @@ AVX2 static void encode_row(const int8_t* bytes, const snip_row* row, int dim,
     square += centred * centred;
     offset += centred * mean[g];
   }
-  // The second term keeps the step of a row that equals the mean above 0.
+  // The second term keeps the step above 0 even if the row equals the mean.
   const float step =
       BEST_STEP * sqrtf(sum(square) / used) + codes->max_norm * 0x1p-24;
   const float inverse = 1 / step;
@@ -134,7 +134,8 @@ AVX2 int snip_codes_encode(const int8_t* bytes, const snip_row* rows, int n,
       *(__m256_u*)(mean + j) += row_values(bytes + r * dim + j, scale);
     }
   }
-  // Only the choice of the steps depends on this guess at the padding.
+  // Guess that trailing zeros of the mean are padding. A wrong guess only
+  // changes the step sizes, and the bounds stay valid.
   int used = dim;
   while (used > dim - 63 && mean[used - 1] == 0) {
     used--;
@@ -167,8 +168,8 @@ AVX2 static split_query split(const snip_codes* codes, int dim,
     mean_square += mean[g] * mean[g];
   }
   s.dot_mean = sum(dot);
-  // The projection leaves the shortest rest. The second term limits it if the
-  // mean is near 0.
+  // Projecting the query onto the mean minimizes the norm of rest. The second
+  // term of the divisor keeps along bounded if the mean is near 0.
   s.along = s.dot_mean /
             (sum(mean_square) + codes->max_norm * codes->max_norm * 0x1p-20);
 
@@ -231,7 +232,8 @@ AVX2 static inline __m256i block_dots(const block* b, const int8_t* bytes,
   return dots;
 }
 
-// margin returns what all ceilings of a chunk add to the bound on the score.
+// margin returns the allowance for rounding and quantization errors that is
+// added to the ceiling of every row in a chunk.
 static double margin(const snip_codes* codes, int dim, const snip_query* q) {
   const double query_norm = q->norm + q->error, row_norm = codes->max_norm;
   const double rounding = (dim + 64) * 0x1p-20 * query_norm * row_norm;

@@ -13,16 +13,20 @@ import (
 	"unsafe"
 )
 
-// A scan waits for memory, so it is quicker with a first pass over 4-bit codes, which have half the bytes of the rows.
-// The codes only rule out rows that the scan would drop, so a chunk may gain or lose them at any time.
+// A scan is limited by memory bandwidth, so it is quicker with a first pass over 4-bit codes, which are half the size
+// of the rows. The codes give each row an upper bound, its ceiling. A row survives the first pass if its ceiling
+// reaches the floor, which is the least that a row needs to be among the best matches so far. The codes only rule out
+// rows that the scan would drop anyway, so a chunk may gain or lose its codes at any time.
 
 // Codes are the 4-bit codes of a full chunk. They never change.
 type Codes C.snip_codes
 
-// minCodedRows is the size from which a chunk gets codes. In a smaller one, preparing the query costs what they save.
+// minCodedRows is the fewest rows for which a chunk gets codes. In a smaller chunk, preparing the query costs as much
+// time as the codes save.
 const minCodedRows = 128
 
-// ScannedRows returns how many rows searches have scanned with codes, or would have, since ResetScannedRows.
+// ScannedRows returns how many rows searches have scanned since ResetScannedRows. It counts only the scans that codes
+// would speed up, whether or not the set has codes.
 func (s *Set) ScannedRows() int64 { return s.scanned.Load() }
 
 // ResetScannedRows sets ScannedRows to 0.
@@ -31,7 +35,8 @@ func (s *Set) ResetScannedRows() { s.scanned.Store(0) }
 // CodeBytes returns the memory of the codes, which Bytes leaves out.
 func (s *Set) CodeBytes() int64 { return s.codeBytes }
 
-// NextUncoded returns the next chunk to encode and the memory of its codes, or nil. A set with spilled rows has none.
+// NextUncoded returns the next chunk to encode, and the memory that its codes will take. It returns nil if no full
+// chunk is left to encode, or if the set has spilled rows.
 func (s *Set) NextUncoded() (c *Chunk, bytes int64) {
 	chunks := s.Chunks()
 	if s.coded == len(chunks) || s.spilled > 0 {
@@ -70,7 +75,7 @@ func (c *Chunk) Encode() *Codes {
 	return (*Codes)(codes)
 }
 
-// AddCodes keeps what Encode has returned for the chunk that NextUncoded returns.
+// AddCodes attaches the result of Encode to the chunk that NextUncoded currently returns.
 func (s *Set) AddCodes(codes *Codes) {
 	c := s.Chunks()[s.coded]
 	s.coded++
@@ -92,40 +97,46 @@ func (s *Set) DropCodes(want int64) {
 }
 
 const (
-	// A scan is wide if its filter keeps one in wideShare rows, and wideRows for each match that it returns. With a
-	// stricter filter it is quicker to gather the rows. With more matches, the codes rule out too few.
+	// Only wide scans use codes. A scan is wide if its filter keeps at least 1/wideShare of the rows, and at least
+	// wideRows rows for each requested match. With a stricter filter, it is quicker to fetch the passing rows one by
+	// one. With more requested matches, the codes rule out too few rows.
 	wideShare = 3
 	wideRows  = 256
-	// The codes of a chunk have failed if they leave more than one in failedShare rows. Gathering these takes as long
-	// as a plain scan of all.
+	// The first pass over a chunk has failed if more than 1/failedShare of the rows survive it. Fetching that many rows
+	// one by one takes as long as a plain scan of the chunk.
 	failedShare = 4
 	// maxDeferred bounds firstPass.deferred.
 	maxDeferred = 16 * ChunkRows
 )
 
-// isWide reports whether codes pay off in a scan for depth matches, among rows of which a filter keeps selected.
+// isWide reports whether codes pay off in a scan. rows is the number of all rows, selected is how many of them the
+// filter keeps, and depth is the number of requested matches.
 func isWide(rows, selected, depth int) bool {
 	return selected >= rows/wideShare && min(rows, selected)/wideRows >= depth && CodesSupported()
 }
 
 // firstPass is a scanner's state for scanning codes.
 type firstPass struct {
-	// wide: the scanner uses codes. rows is the number of the search's rows, and seen that of the scanner's so far.
+	// wide is set if the scanner uses codes. rows is the number of rows in the whole search, and seen is how many of
+	// them this scanner has seen so far.
 	wide       bool
 	rows, seen int
 	// deferred are rows of the scanner's scope that may reach the floor, but probably don't. They are compared last,
 	// when the floor has risen above most of them.
 	deferred []C.snip_survivor
-	// The next skip chunks are scanned without codes. That number doubles with each of the failures in a row, so
-	// vectors that the codes can't tell apart cost little more than a plain scan.
+	// skip is the number of chunks to scan without codes before trying codes again. failures counts the consecutive
+	// failed first passes, each of which about doubles skip. With this backoff, vectors that the codes can't tell apart
+	// cost little more than a plain scan.
 	skip, failures int
-	// expected is the last result of expectedFloor, and expectedAt what seen was then. keys is its scratch space.
+	// expected caches the result of expectedFloor, and expectedAt is the value of seen when it was computed. keys is
+	// scratch space for expectedFloor.
 	expected   float64
 	expectedAt int
 	keys       []float64
 }
 
-// scanCodes scans a whole chunk, which begins at a row, with its codes. If it returns false, it has scanned nothing.
+// scanCodes scans a whole chunk with the help of its codes. first is the chunk's first row. If scanCodes returns false,
+// the caller must scan the chunk without codes.
 func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 	if c.capacity() < minCodedRows {
 		return false
@@ -169,12 +180,13 @@ func (sc *scanner) scanCodes(c *Chunk, first Row) bool {
 	return true
 }
 
-// tooMany reports whether more than most survivors will probably have to be compared.
+// tooMany reports whether the number of survivors that have to be compared with the query will probably exceed most.
 func (sc *scanner) tooMany(survivors []C.snip_survivor, most int) bool {
 	if len(survivors) <= most || !sc.best.full() {
 		return len(survivors) > most
 	}
-	// The floor is low early in a scan, and the survivors only have to be compared if they reach the last one.
+	// Early in a scan the floor is low, so many rows survive. Count only those that reach the expected final floor,
+	// because the others are deferred and will probably never be compared.
 	params := sc.paramsFor(sc.expectedFloor())
 	floor := codesFloor(&params)
 	for _, survivor := range survivors {
@@ -185,10 +197,11 @@ func (sc *scanner) tooMany(survivors []C.snip_survivor, most int) bool {
 	return most < 0
 }
 
-// expectedFloor returns the floor at the end of the search, if the other rows are like those that the scanner has seen.
-// The scanner has all its matches.
+// expectedFloor estimates the floor at the end of the search, assuming that the remaining rows resemble the rows seen
+// so far. sc.best must be full.
 func (sc *scanner) expectedFloor() float64 {
-	if sc.seen < 2*sc.expectedAt { // it changes too little to sort the matches for each chunk
+	// The estimate changes slowly and needs a sort, so it is recomputed only when seen has doubled.
+	if sc.seen < 2*sc.expectedAt {
 		return sc.expected
 	}
 	sc.keys = sc.keys[:0]
@@ -196,13 +209,13 @@ func (sc *scanner) expectedFloor() float64 {
 		sc.keys = append(sc.keys, sc.best.key(&sc.best.matches[i]))
 	}
 	slices.Sort(sc.keys)
-	remain := 1 + len(sc.keys)*sc.seen/sc.rows // so many of the matches will still be among the best
+	remain := 1 + len(sc.keys)*sc.seen/sc.rows // how many of the current matches should stay among the best
 	sc.expected = sc.keys[max(len(sc.keys)-1-remain, 0)]
 	sc.expectedAt = sc.seen
 	return sc.expected
 }
 
-// codesFloor returns the ceiling below which a scan with some parameters drops a row.
+// codesFloor returns the floor of a scan with these parameters. A row whose ceiling is below it can be dropped.
 func codesFloor(params *C.snip_query) C.float { return C.snip_codes_floor(params) }
 
 // appendSurvivors appends the rows of a chunk that its codes don't rule out. first is the chunk's first row.

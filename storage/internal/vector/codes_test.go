@@ -25,7 +25,8 @@ func needCodes(tb testing.TB) {
 	}
 }
 
-// A shape changes the values of vector i, which are around one of a few centres.
+// A shape is a distribution of test vectors. Each vector starts near one of a few centres, and the shape then modifies
+// its values.
 type shape struct {
 	name   string
 	change func(r *rand.Rand, i int, values []float32)
@@ -42,7 +43,7 @@ func scaled(factor float64) shape {
 }
 
 var shapes = []shape{
-	// The codes take norms from about 1e-9 to 1e9.
+	// Codes support norms from about 1e-9 to 1e9, so these scales lie on both sides of each limit.
 	scaled(1), scaled(1e-42), scaled(1e-20), scaled(2e-9), scaled(1e7), scaled(1e20), scaled(1e35),
 	{"all zero", func(_ *rand.Rand, _ int, v []float32) { clear(v) }},
 	{"some zero", func(r *rand.Rand, _ int, v []float32) { scaleBy(v, float64(r.IntN(2))) }},
@@ -117,7 +118,7 @@ func TestCodesRuleOutNoRowThatAScanKeeps(t *testing.T) {
 		r := rand.New(rand.NewPCG(uint64(dim), 1))
 		for _, shape := range shapes {
 			if dim == snippet.MaxDimension && shape.name != "all equal" && shape.name != "opposites" {
-				continue // these two have the largest sums, and the others would take long
+				continue // all shapes would take too long, so test only the two with the largest sums
 			}
 			for _, metric := range metrics {
 				vectors := shape.vectors(r, n, dim, metric)
@@ -133,7 +134,7 @@ func TestCodesRuleOutNoRowThatAScanKeeps(t *testing.T) {
 					byBound := c.appendSurvivors(nil, codes, 0, q, &lowest)
 					byScore := c.appendSurvivors(nil, codes, 0, q, new(q.params(none, none)))
 					if math.IsInf(float64(codesFloor(new(q.params(0, 0)))), -1) {
-						continue // the query is too long or too short
+						continue // the query's norm is outside the range that codes support
 					}
 					if len(byBound) != n || len(byScore) != n {
 						t.Fatalf("%s, %s, %d dimensions: without a floor, %d and %d of %d rows are kept",
@@ -175,7 +176,7 @@ func randomSearch(r *rand.Rand, set *Set, q *Query, last uint64) *Search {
 				s.Only = append(s.Only, number)
 			}
 		}
-	case 2: // an owner, who has some chunks only in part
+	case 2: // one owner, whose rows cover only parts of some chunks
 		spans := slices.Collect(new(set.View(last)).spans(0))
 		for i := range spans {
 			spans[i].From += Row(r.IntN(4) / 3)
@@ -235,7 +236,7 @@ func TestScansWithCodesEqualPlainScans(t *testing.T) {
 	}
 }
 
-// Deferred rows are compared before the scanner goes on to another scope, and when there is no room for more.
+// Deferred rows are compared before the scanner moves to another scope, and whenever the list of them is full.
 func TestNoDeferredRowIsLost(t *testing.T) {
 	needCodes(t)
 	const n, more, depth = 8 * ChunkRows, 200, 100
@@ -264,7 +265,7 @@ func TestNoDeferredRowIsLost(t *testing.T) {
 			}
 		}
 		must(t, sc.finish(t.Context()))
-		want := best(t, s, 10*depth)[:depth] // so many matches are found without codes
+		want := best(t, s, 10*depth)[:depth] // a search for this many matches doesn't use codes
 		if got := sc.best.sorted(); !slices.Equal(got, want) {
 			t.Fatalf("query %d: the matches are %v, want %v", i, got, want)
 		}
@@ -282,7 +283,7 @@ func TestCodesRuleOutMostRows(t *testing.T) {
 		encode(set)
 		s := searchOf(NewQuery(metric, vectors[17]), set, 0)
 		want := best(t, s, depth)
-		// A row that is compared although it is far from the query now becomes the best match.
+		// Give the distant rows a huge error bound. If the scan compares such a row, the row becomes the best match.
 		far := best(t, s, n)[n/4:]
 		for _, m := range far {
 			row := s.Scopes[0].find(m.Number)
@@ -296,7 +297,7 @@ func TestCodesRuleOutMostRows(t *testing.T) {
 	}
 }
 
-// Only the scans that could use codes count towards making them.
+// ScannedRows, which decides whether a set gets codes, counts only the scans that could use codes.
 func TestOnlyWideScansAreCounted(t *testing.T) {
 	needCodes(t)
 	const n = 8 * ChunkRows

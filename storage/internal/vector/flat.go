@@ -26,7 +26,7 @@ import (
 type flatSegment struct {
 	codes []uint8
 	words []flatWord
-	// from is a lower bound on the rows of the codes.
+	// Every code in the segment belongs to the row from or a later one.
 	from Row
 }
 
@@ -41,10 +41,11 @@ type flatWord struct {
 const (
 	// segmentWords is the most words in a segment, which bounds the size of one allocation.
 	segmentWords = 1024
-	// flatWordBytesPerCode is about the memory that the words take for each code, while they are built.
+	// flatWordBytesPerCode estimates the memory that the flatWords take per code while the index is being built.
 	flatWordBytesPerCode = 1
-	// rowFieldBytes follow each code in an index with lists: the vector's row, and padding that makes a code of 384
-	// dimensions one cache line. The kind FlatOnly saves this memory, and looks the row up by the snippet number.
+	// rowFieldBytes is the size of the field that follows each code in an index with lists. The field holds the
+	// vector's row, padded so that a code of 384 dimensions fills one cache line. A FlatOnly index omits the field to
+	// save memory, and looks the row up by the snippet number.
 	rowFieldBytes = 8
 )
 
@@ -114,11 +115,12 @@ func buildFlatOnly(ctx context.Context, v *View, vectors int) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	x.added = 0 // these are the vectors that the mean was taken from
+	x.added = 0 // the index was trained on these vectors, so they don't count as added since the training
 	return x, nil
 }
 
-// extendFlatOnly is Extend for the kind FlatOnly. Such an index may be extended more than once, also by an older view.
+// extendFlatOnly implements Extend for a FlatOnly index. It leaves x unchanged, so it may be called on the same index
+// several times, even with a view that is older than the index.
 func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
 	next := *x
 	next.end = max(x.end, v.end)
@@ -135,8 +137,8 @@ func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
 	return &next, nil
 }
 
-// FlatCodesOf returns an index of the kind FlatOnly with a code for each row of a view, for MovedTo. It leaves out the
-// segments of later rows, because the new set encodes these rows again. The error is ErrDamaged or ctx's.
+// FlatCodesOf prepares a FlatOnly index for MovedTo. The result has a code for each row of v. It omits the segments
+// that hold only rows added after v, because the new set encodes those rows again. The error is ErrDamaged or ctx's.
 func (x *Index) FlatCodesOf(ctx context.Context, v *View) (*Index, error) {
 	cut := *x
 	cut.segments = nil
@@ -212,13 +214,14 @@ func (p *prober) scanCodes(afterBatch func(from int) (floor float32, err error))
 	return nil
 }
 
-// rowOfCode returns the row of the code with an id and a size, or noRow.
+// rowOfCode returns the row that a segment's code belongs to, or noRow. size is the size of one code in bytes.
 func (p *prober) rowOfCode(segment *flatSegment, id, size int) Row {
 	if p.scope.Index.kind != FlatOnly {
 		return *rowInCode(segment.codes[id*size:][:size])
 	}
-	// The code may be that of a replaced vector. The new vector is then a needless candidate, which is harmless unless
-	// it isn't indexed yet: the search has scanned those rows already, and would find the vector twice.
+	// The code may belong to a vector that has been replaced, in which case the lookup finds the new vector. That is a
+	// needless but harmless candidate if the new vector is indexed. If it isn't, it must be skipped: the search has
+	// already scanned the unindexed rows, and would find the vector twice.
 	if row := p.scope.find(segment.numberOf(int32(id))); row < p.scope.Index.end {
 		return row
 	}

@@ -22,9 +22,9 @@ void snip_flat_encode(const float* x, float offset, int dim, uint8_t* code);
 void snip_flat_prepare(int level, const float* x, int dim, int8_t* query,
                        snip_probe* probe);
 
-// snip_flat_scan writes the candidates among the n codes that ids lists to
-// found, and returns their number. Codes are size bytes apart. The field row of
-// a candidate has the id of its code.
+// snip_flat_scan scans the n codes that ids lists, writes the candidates among
+// them to found, and returns how many there are. Codes are size bytes apart. A
+// candidate's row field holds the id of its code, not a row.
 int snip_flat_scan(int level, const uint8_t* codes, const int32_t* ids, int n,
                    int dim, int size, const int8_t* query,
                    const snip_probe* probe, snip_candidate* found);

@@ -54,9 +54,9 @@ type Index struct {
 type IndexKind int
 
 const (
-	// ListsAndFlat is the whole index.
+	// ListsAndFlat has both the inverted lists and the flat codes.
 	ListsAndFlat IndexKind = iota
-	// ListsOnly is slower with a selective filter.
+	// ListsOnly has no flat codes, which makes searches with a selective filter slower.
 	ListsOnly
 	// FlatOnly scans a code of every vector in each search (shortlist.go). It needs no training and no index file.
 	FlatOnly

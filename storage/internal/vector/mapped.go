@@ -17,7 +17,7 @@ import (
 // system can't map the file.
 type mapping struct{ bytes []byte }
 
-// mapUpTo returns a map that reaches an offset.
+// mapUpTo returns a memory map that covers at least the first end bytes of the file.
 func (f *File) mapUpTo(end int64) *mapping {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -36,7 +36,8 @@ func (f *File) mapUpTo(end int64) *mapping {
 	if closed != nil || err != nil {
 		return new(mapping)
 	}
-	// By default the kernel reads 128 KiB or more around each page fault, which are hundreds of other owners' rows.
+	// By default the kernel reads 128 KiB or more around each page fault, and so fetches hundreds of other owners'
+	// rows.
 	_ = unix.Madvise(bytes, unix.MADV_RANDOM) // only a hint
 	f.newest = &mapping{bytes}
 	runtime.AddCleanup(f.newest, func(bytes []byte) { _ = syscall.Munmap(bytes) }, bytes)
@@ -91,9 +92,11 @@ func (c *Chunk) releasePages() {
 }
 
 const (
-	// prefetchBytes is the most that is asked for at once. The kernel cuts a request to the disk's read-ahead size.
+	// prefetchBytes is the size limit of one prefetch request, because the kernel truncates a request to the disk's
+	// read-ahead size.
 	prefetchBytes = 120 << 10
-	// bytesPerRead is about how many bytes cost a cloud disk as much of its capacity as one more read.
+	// bytesPerRead is the cost of one read operation, expressed in bytes. A cloud disk limits both IOPS and throughput,
+	// and one read uses about the same share of the IOPS as this many bytes use of the throughput.
 	bytesPerRead = 40 << 10
 )
 
@@ -109,7 +112,8 @@ func (c *Chunk) prefetch(from, to int) {
 	}
 }
 
-// readAhead prefetches the rows [from, to) if that is cheaper than a page fault for each of the wanted ones among them.
+// readAhead prefetches all rows in [from, to) if that is cheaper than one page fault for each row that the caller
+// needs. wanted is the number of the needed rows.
 func (c *Chunk) readAhead(from, to, wanted int) {
 	if bytes := (to - from) * c.recordBytes(); bytes > os.Getpagesize() && bytes <= wanted*bytesPerRead {
 		c.prefetch(from, to)

@@ -72,8 +72,8 @@ func (q *Query) quantize(largest float64) {
 		lost := x - float64(rounded*scale)
 		square += float64(lost * lost)
 	}
-	// It is rounded up, because the bounds of scores rely on it. And it isn't 0, because they multiply it by a row's
-	// norm, which is infinite if it exceeds a float32.
+	// The error is rounded up, because the upper bounds on scores rely on it. It is also never 0: the bounds multiply
+	// it by a row's norm, which is infinite if it overflows a float32, and 0 times infinity is NaN.
 	q.error = max(math.Sqrt(square)*(1+1e-6), 0x1p-500)
 }
 

@@ -145,8 +145,8 @@ void snip_huge_pages(const void* memory, size_t size) {
 #define SCAN_AHEAD 4096
 #define GATHER_AHEAD 2048
 
-// match fills in a row's match, and returns whether the scan keeps it. The
-// ceilings of codes.c must cover its bound.
+// match fills in a row's match, and returns whether the scan keeps it. If the
+// formula of the bound changes, the ceilings in codes.c must still cover it.
 static inline int match(int at, int64_t dot, const snip_row* r,
                         const snip_query* q, snip_match* m) {
   double scale = r->scale, error = r->error, norm = r->norm;

@@ -9,7 +9,8 @@
 
 #include "cpu.h"
 
-// The share of the norms' product that a bound adds for rounding.
+// To allow for rounding errors, a bound adds this fraction of the product of
+// the query's norm and the row's norm.
 #define SNIP_SLACK 1e-6
 
 // The quantization parameters of a row: value ≈ scale · byte. error is at least

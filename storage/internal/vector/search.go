@@ -209,7 +209,7 @@ type scanner struct {
 	addresses [batchRows]C.snip_address
 	found     [ChunkRows]C.snip_match
 
-	// copies has the records of the batch's spilled rows. damaged: one of them couldn't be read.
+	// copies holds the records of the batch's spilled rows. damaged is set if a spilled row couldn't be read.
 	copies  []int8
 	damaged bool
 	// passed is scratch space for the rows of a span that pass the filter.
@@ -281,7 +281,8 @@ func (sc *scanner) scanInParallel(ctx context.Context) {
 		}
 		sc.damaged = sc.damaged || worker.damaged
 	}
-	// The floor of all workers together rules out more of their deferred rows than each one's own.
+	// The workers' deferred rows are compared only now, because the floor of the merged matches rules out more rows
+	// than any single worker's floor.
 	for _, worker := range workers {
 		if len(worker.deferred) > 0 {
 			sc.enter(worker.scope)
@@ -343,7 +344,7 @@ func (sc *scanner) scanInFileOrder(ctx context.Context, rows []Row) {
 	}
 }
 
-// addPassed queues some rows of one chunk, given as ascending distances from a row.
+// addPassed queues some rows of one chunk. passed has their offsets from base, in ascending order.
 func (sc *scanner) addPassed(base Row, passed []uint16) {
 	c, from := sc.scope.at(base)
 	if n := len(passed); n > 0 && c.block.Load() == nil {
@@ -394,7 +395,7 @@ func (sc *scanner) scanSpan(scope *Scope, span Span) {
 // enter makes a scope the one that rows are from.
 func (sc *scanner) enter(scope *Scope) {
 	if sc.scope != scope {
-		// The deferred and the queued rows are of the previous scope.
+		// Finish the deferred and the queued rows first, because they belong to the previous scope.
 		sc.addDeferred()
 		sc.gather()
 		sc.scope = scope

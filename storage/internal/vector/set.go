@@ -19,8 +19,8 @@ import (
 // Set has vectors, scalar-quantized to int8. Its rows are only appended: a deleted or replaced vector keeps its row,
 // with the time of its deletion, so that a View can show the set as of an earlier log index.
 //
-// A set is loaded with Append, Copy, Join and AddSpilled, which BuildLookup concludes. From then on one goroutine at a
-// time, the writer, calls the set's methods, while any number of goroutines search views.
+// To load a set, call Append, Copy, Join or AddSpilled, and finally BuildLookup. From then on only one goroutine at a
+// time, the writer, may call the set's methods, while any number of goroutines search views.
 type Set struct {
 	dim    int // of the rows, padded
 	chunks atomic.Pointer[[]*Chunk]
@@ -31,10 +31,11 @@ type Set struct {
 	size          int64
 	// The first written chunks are in the spill file, and the first spilled of these are not resident in memory.
 	written, spilled int
-	// The first coded chunks have their codes, if they get any, and these take codeBytes.
+	// coded is the number of leading chunks that have been encoded or found unsuitable for codes. codeBytes is the
+	// memory of their codes.
 	coded     int
 	codeBytes int64
-	// scanned is ScannedRows. Searches add to it.
+	// scanned is the counter that ScannedRows returns. Searches add to it.
 	scanned atomic.Int64
 }
 
@@ -77,7 +78,8 @@ func (s *Set) Append(number uint64, owner uint32, v snippet.Vector) Row {
 	})
 }
 
-// Copy loads a row of a chunk of another set with the same dimension. block is what Read has returned.
+// Copy appends a row from another set's chunk while s is being loaded. Both sets must have the same dimension. block is
+// the result of from.Read.
 func (s *Set) Copy(from *Chunk, block Block, row int, owner uint32) Row {
 	return s.appendRow(from.numbers[row], owner, from.rowIn(block, row).copyTo)
 }

@@ -13,8 +13,8 @@ const (
 	// The shortlist has at least shortlistBase candidates, and shortlistPerHit more for each wanted hit.
 	shortlistBase   = 8192
 	shortlistPerHit = 32
-	// shortlistConfidence scales Effort.deviations. The outer part of the confidence interval has most of the
-	// candidates, and hardly any of the hits.
+	// shortlistConfidence narrows the confidence interval by scaling Effort.deviations. That saves reads, because the
+	// outer part of the interval contributes most of the candidates but hardly any hits.
 	shortlistConfidence = 0.75
 	// shortlistReads is the number of rows that are read from the disk at the same time.
 	shortlistReads = 32

@@ -150,8 +150,9 @@ func (f *File) readHeader(at int64) (numbers, digests []uint64, err error) {
 	return rows[:n], slices.Clone(rows[n:]), nil // a copy, because callers keep the digests without the numbers
 }
 
-// AddSpilled loads the chunk at an offset in a file, and returns the digests of its vectors and its end. The rows stay
-// in the file until MakeResident, and count as deleted until Claim. After an error, the rest of the file is of no use.
+// AddSpilled adds the chunk at an offset of a file to the set. It returns the digests of the chunk's vectors, and the
+// offset at which the chunk ends. The rows stay in the file until MakeResident, and count as deleted until Claim. After
+// an error, no later chunk of the file can be read.
 func (s *Set) AddSpilled(f *File, at int64) (digests []uint64, end int64, err error) {
 	numbers, digests, err := f.readHeader(at)
 	if err != nil {

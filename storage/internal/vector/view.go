@@ -67,12 +67,13 @@ func (s *Set) BuildLookup() {
 	s.lookup = table
 }
 
-// history has a set's recent commits. Each commit makes a new version of the set, and the loaded set is version 1.
-// Rows record a version of 4 bytes instead of two log indexes, because their bookkeeping limits how many vectors a node
-// can search.
+// history records a set's recent commits. Each commit makes a new version of the set, and the freshly loaded set is
+// version 1. Thanks to the history, a row needs only one 4-byte version instead of the log indexes of its creation and
+// deletion. That matters because the memory per row limits how many vectors a node can search.
 type history struct {
 	commits []commit
-	// forgotten is the number of earlier commits, and oldest the log index of the last of them.
+	// forgotten counts the old commits that were dropped from the list. oldest is the log index of the last one
+	// dropped.
 	forgotten uint32
 	oldest    uint64
 }
@@ -83,7 +84,8 @@ type commit struct {
 	firstRow Row
 }
 
-// keptCommits is how many commits a view may be behind when it is taken. Afterwards it stays valid for good.
+// keptCommits is the length of the history, so a new view can look back at most this many commits. An existing view
+// stays valid however many commits follow.
 const keptCommits = 4096
 
 // versionAfter returns the version that the first n of the recent commits lead to.
@@ -105,7 +107,7 @@ func (s *Set) noteCommit(index uint64) uint32 {
 	return s.versionAfter(len(s.commits))
 }
 
-// end returns the row behind the last one.
+// end returns the position just past the set's last row.
 func (s *Set) end() Row {
 	chunks := s.Chunks()
 	if len(chunks) == 0 {

@@ -17,9 +17,9 @@ import (
 // Cache has scalar-quantized copies of the stored vectors, from which a search learns which few stored vectors it has
 // to read. Its methods may be called from any goroutine.
 //
-// A collection has one set for all its owners. What doesn't fit into the memory is searched in a spill file (spill.go).
-// If there is no room for that either, single owners may have sets. Deleted vectors keep their rows until they are so
-// many that the set is loaded again.
+// Usually a collection has one set for all its owners. The rows that don't fit into memory are searched in a spill file
+// (spill.go). While the collection has no set, because it is still loading or there is no room, single owners may have
+// sets of their own. Deleted vectors keep their rows until there are so many that the set is loaded again.
 //
 // Invariant V1: for every recent log index since a set was loaded, the set knows exactly which vectors are visible.
 // Commits update it before they are written to the database, so it is never older than a view.
@@ -46,7 +46,7 @@ type Cache struct {
 	used int64
 	// codeBytes is the memory of the sets' codes, at most roomForCodes.
 	codeBytes int64
-	// residentShare is that of SetLimit.
+	// residentShare is the value last passed to SetLimit. It is below 1 while the node is short of memory.
 	residentShare float64
 	// dropped are deleted collections whose spill files are still there.
 	dropped []uint32
@@ -72,8 +72,9 @@ type Cache struct {
 	fileWork chan struct{}
 }
 
-// setKey names a set: that of an owner in a collection or, with all, that of the whole collection. Throughout this
-// package, a collection's number is the space of its vectors, so two generations are two collections.
+// setKey identifies one owner's set or, if all is true, the set of a whole collection. Throughout this package, a
+// collection is identified by the space of its vectors. So during a change of model, the cache treats the two
+// generations of vectors as two collections.
 type setKey struct {
 	coll  uint32
 	owner snippet.Owner
@@ -188,7 +189,8 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 	return nil
 }
 
-// Retire frees the memory and the files of spaces that a commit replaces, although their vectors are deleted later.
+// Retire frees the memory and the files of the spaces that a commit retires, when a change of model ends or is
+// cancelled. The database deletes their vectors in later commits, and the cache ignores those deletions.
 func (c *Cache) Retire(spaces []uint32) {
 	if len(spaces) == 0 {
 		return
@@ -337,7 +339,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := setKey{coll: r.Collection.VectorSpace(), all: true}
-	if c.retired[all.coll] { // the search has begun just before the switch
+	if c.retired[all.coll] { // the search took its view just before the switch to a new model
 		return nil, nil, ErrStale
 	}
 	if whole := c.use(all, r.Collection.Dimension); whole != nil {
@@ -412,8 +414,9 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
-		// Only searches among owners gain from a rewrite, so only they start one. A rewrite cancels the build of an
-		// index, so the build goes first: under steady writes, it might never end otherwise.
+		// Only searches that name owners gain from a rewrite, so only they start one. If the set is still waiting for
+		// its index, the build goes first: a rewrite cancels the build, so under steady writes the index might never be
+		// finished.
 		awaitsIndex := set.index == nil && set.stopIndexing != nil
 		if set.scattered() && !awaitsIndex {
 			c.startRewrite(set)

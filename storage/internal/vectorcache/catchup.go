@@ -21,11 +21,12 @@ var errStartOver = errors.New("vectorcache: the load must start over")
 // missedChanges are the changes that were committed since a load began. Cache.mu guards them.
 type missedChanges struct {
 	list []missedChange
-	// bytes counts the vectors that were added to the list in this round.
+	// bytes is the total size of the vectors that were committed in this round.
 	bytes int
-	// keysOnly says that some changes lack their vectors, and overflowed that some are missing altogether.
+	// keysOnly is set if some changes in list lack their vectors. overflowed is set if there were too many changes even
+	// for that, and list was discarded.
 	keysOnly, overflowed bool
-	// final says that the load is about to be installed, so all further changes are kept whole.
+	// final is set when the load is about to be installed. From then on, every change is kept with its vector.
 	final bool
 }
 
@@ -60,8 +61,8 @@ func (m *missedChanges) takeUpTo(index uint64) []missedChange {
 	return taken
 }
 
-// catchUp updates a set that was read at a log index, until the load has all later changes whole. It returns the log
-// index that the set has reached.
+// catchUp updates a set that was read at log index at. It runs rounds until load.missed holds all remaining changes
+// with their vectors, so that install can apply them. It returns the log index that the set has reached.
 func (c *Cache) catchUp(set *ownedSet, at uint64, coll uint32, load *load) (_ uint64, err error) {
 	for err == nil {
 		c.mu.Lock()

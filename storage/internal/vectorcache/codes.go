@@ -5,22 +5,24 @@ import (
 	"time"
 )
 
-// A collection that is scanned widely gets 4-bit codes (vector.Codes), with which a scan reads half as many bytes. They
-// take only memory that nothing else wants. So they are not part of Cache.used, on which all other decisions rest, and
-// shrink whenever that grows. The callers of the methods hold Cache.mu, unless the method locks it.
+// A collection gets 4-bit codes (vector.Codes) if searches often scan a large part of it. With codes, a scan reads half
+// as many bytes. Codes use only memory that nothing else needs: they don't count in Cache.used, on which all other
+// decisions rest, and they are dropped when Cache.used grows into their memory. The methods in this file need Cache.mu
+// held, unless they lock it themselves.
 
 const (
 	// minCodedVectors is the size from which a set gets codes. A smaller one is scanned in less than 0.4 ms anyway.
 	minCodedVectors = 16_384
-	// A set gets codes when its rows were scanned scansForCodes times within a codesPeriod. By then, codes would have
-	// saved about what it costs to make them. It loses them after a period in which they weren't scanned once.
+	// A set gets codes once searches have scanned scansForCodes times its number of rows within one codesPeriod. By
+	// then, codes would have saved about as much time as it takes to make them. The set loses its codes after a period
+	// in which the scans add up to less than one pass over its rows.
 	scansForCodes = 16
 	codesPeriod   = 10 * time.Minute
 )
 
 // codeState is the state of a cachedSet's codes.
 type codeState struct {
-	// codesWanted: the set is scanned widely. encoding: a goroutine is making its codes.
+	// codesWanted is set while the set is scanned often enough for codes. encoding is set while a goroutine makes them.
 	codesWanted, encoding bool
 }
 
@@ -32,7 +34,8 @@ func (c *Cache) roomForCodes() int64 {
 	return max(c.loadLimit()-c.used, 0)
 }
 
-// addUsed changes Cache.used. Whatever may raise it must call this, so that the codes give way.
+// addUsed adds bytes to Cache.used, and drops the codes that no longer fit. Every increase of Cache.used must go
+// through addUsed.
 func (c *Cache) addUsed(bytes int64) {
 	c.used += bytes
 	c.shrinkCodes()
@@ -52,7 +55,8 @@ func (c *Cache) dropCodes(set *cachedSet, want int64) {
 	c.codeBytes += set.CodeBytes()
 }
 
-// maintainCodes makes the codes that a searched set lacks, in the background, if it is scanned widely.
+// maintainCodes is called for a search of a set. If the set is scanned often enough, it starts to make the missing
+// codes in the background.
 func (c *Cache) maintainCodes(set *cachedSet) {
 	if set.Len() >= minCodedVectors && set.ScannedRows() >= scansForCodes*int64(set.Len()) {
 		set.codesWanted = true
@@ -89,7 +93,7 @@ func (c *Cache) mayEncode(set *cachedSet) bool {
 	return chunk != nil && c.codeBytes+bytes <= c.roomForCodes()
 }
 
-// expireCodes ends a codesPeriod after another, until the cache is closed.
+// expireCodes calls endCodesPeriod once every codesPeriod, until the cache is closed.
 func (c *Cache) expireCodes() {
 	for {
 		select {
@@ -101,7 +105,7 @@ func (c *Cache) expireCodes() {
 	}
 }
 
-// endCodesPeriod drops the codes of the sets that are no longer scanned widely.
+// endCodesPeriod drops the codes of the sets that were hardly scanned in this period, and resets the scan counters.
 func (c *Cache) endCodesPeriod() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -30,7 +30,7 @@ func (db *memoryDB) scan(c *snippet.Collection, times int) {
 	}
 }
 
-// settledCodes begins a search, waits for the codes that this makes, and returns their memory.
+// settledCodes begins a search, waits for any encoding that the search has started, and returns the codes' memory.
 func (db *memoryDB) settledCodes(c *snippet.Collection) int64 {
 	db.tb.Helper()
 	db.snapshot(c)
@@ -42,7 +42,7 @@ func (db *memoryDB) settledCodes(c *snippet.Collection) int64 {
 	return db.codes(c)
 }
 
-// codes returns the memory of a collection's codes, and checks the account of all.
+// codes returns the memory of a collection's codes. It also checks the cache's total for the codes of all sets.
 func (db *memoryDB) codes(c *snippet.Collection) (bytes int64) {
 	db.tb.Helper()
 	db.mu.Lock()
@@ -115,7 +115,7 @@ func TestCodesGiveWayToEverythingElse(t *testing.T) {
 	whole := db.withCodes(other)
 	db.withCodes(c)
 	limit := db.opts.LimitBytes
-	// roomFor returns the limit at which there is room for all vectors and some bytes.
+	// roomFor returns a memory limit that fits all vectors, plus the given bytes.
 	roomFor := func(bytes int64) int64 {
 		db.mu.Lock()
 		defer db.mu.Unlock()
@@ -148,7 +148,7 @@ func TestCodesGiveWayToEverythingElse(t *testing.T) {
 	}
 	checkResident("after new vectors")
 
-	// The load of a collection takes the room that the codes have.
+	// Loading a collection takes memory away from the codes.
 	db.mu.Lock()
 	db.remove(db.sets[setKey{coll: other.ID, all: true}])
 	db.mu.Unlock()
@@ -182,7 +182,7 @@ func TestCodesChangeNoMatches(t *testing.T) {
 		searches.Go(func() {
 			for seed := range uint64(8) {
 				search := searchOf(s, randomVector(c.Dimension, 100*round+seed))
-				all, _ := search.Best(t.Context(), 300) // so many matches are found without codes
+				all, _ := search.Best(t.Context(), 300) // a search for this many matches doesn't use codes
 				for range 5 {
 					if got, err := search.Best(t.Context(), 60); err != nil || !slices.Equal(got, all[:60]) {
 						t.Errorf("round %d: the matches are %v, %v; want %v", round, got, err, all[:60])

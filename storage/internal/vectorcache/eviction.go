@@ -20,8 +20,9 @@ const minResidency = time.Minute
 // loadLimit is how much of the memory loads and index builds may fill. The rest is for new vectors.
 func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * snippet.VectorLoadTenths }
 
-// SetLimit changes Options.LimitBytes. What is cheap to read again stays resident only within residentShare of it, from
-// 0 to 1: the rows that are in a spill file, and the sets of single owners.
+// SetLimit changes Options.LimitBytes. residentShare, from 0 to 1, sets a lower limit for the data that is cheap to
+// read again: the rows that are also in a spill file, and the sets of single owners. Such data stays in memory only
+// while the cache uses at most residentShare*bytes.
 func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -31,7 +32,7 @@ func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 	c.spillDownTo(c.residentLimit(), c.now())
 	idle := c.now().Add(-minResidency)
 	for key, set := range c.sets {
-		// While memory is short, no load evicts an idle set, so it goes here.
+		// While memory is short, loads don't evict idle sets to make room, so idle owners' sets are removed here.
 		inTheWay := residentShare < 1 && set.searched.Before(idle)
 		if !key.all && (inTheWay || c.used > c.residentLimit()) {
 			c.remove(set)
@@ -45,8 +46,9 @@ func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 
 func (c *Cache) residentLimit() int64 { return int64(c.residentShare * float64(c.opts.LimitBytes)) }
 
-// mayBeResident reports whether rows of some size may be loaded into memory, if other sets give way. While memory is
-// short none does, so they must fit beside the others.
+// mayBeResident reports whether rows of the given size may be loaded into memory. Usually other sets can be evicted for
+// them, so they only have to fit into loadLimit. While the node is short of memory, they must also fit beside all that
+// is cached already.
 func (c *Cache) mayBeResident(bytes int64) bool {
 	if c.residentShare < 1 && c.used+bytes > c.residentLimit() {
 		return false

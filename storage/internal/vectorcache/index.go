@@ -64,8 +64,8 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 	return !set.file.damaged() && !c.now().Before(set.retryIndexAt)
 }
 
-// indexSize returns the best kind of index that fits beside a set if all its rows are spilled, and the memory for
-// building it. If no kind fits, it returns the smallest.
+// indexSize returns the best kind of index that would fit into memory if all of the set's rows were spilled, and the
+// memory needed to build it. If no kind fits, it returns the smallest kind.
 func (c *Cache) indexSize(set *cachedSet) (need int64, kind vector.IndexKind) {
 	for _, kind = range []vector.IndexKind{vector.ListsAndFlat, vector.ListsOnly, vector.FlatOnly} {
 		need = vector.IndexBytes(set.vectors(), set.dimension, kind)
@@ -119,7 +119,8 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	case outdated && c.findRoomForIndex(set, need, searched):
 		c.startBuild(set, need, kind)
 	case index == nil && searched && set.SpilledChunks() > 0 && c.findRoomForIndex(set, flatBytes, searched):
-		c.startBuild(set, flatBytes, vector.FlatOnly) // other collections take the room of the lists
+		// Other collections occupy the memory that the lists would need, so build only the flat codes.
+		c.startBuild(set, flatBytes, vector.FlatOnly)
 	case index == nil && !set.warnedOfLimit && !c.mayFit(set, need):
 		set.warnedOfLimit = true
 		c.opts.Log.Warn("the approximate index doesn't fit into --vector-memory, so searches are exact; "+
@@ -138,7 +139,8 @@ func (c *Cache) startBuild(set *cachedSet, need int64, kind vector.IndexKind) {
 	owners := set.owners
 	view := set.newest()
 	vectors := set.vectors()
-	// If there is an index, the file has the outdated centroids that this build replaces.
+	// If the set has an index already, this build replaces its outdated centroids. The index file has the same
+	// centroids, so it must not be used.
 	useFile := set.index == nil && kind != vector.FlatOnly
 	c.startIndexing(set, need, c.purges, func(ctx context.Context) (*vector.Index, error) {
 		if useFile {
@@ -207,7 +209,7 @@ func (c *Cache) spillForIndex(set *cachedSet, need int64) bool {
 func (c *Cache) inheritIndex(set, old *cachedSet) {
 	set.indexWanted = old.indexWanted
 	need, kind := c.indexSize(set)
-	// If this gives up, maintainIndex builds the index anew.
+	// If inheritIndex returns early, maintainIndex builds a new index instead.
 	reusable := old.index != nil && !old.index.Outdated(set.vectors()) && old.Takes(set.dimension)
 	if !reusable || kind == vector.FlatOnly || old.index.Kind() == vector.FlatOnly { // only lists are worth reusing
 		return

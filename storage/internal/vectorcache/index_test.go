@@ -137,7 +137,8 @@ func TestTheIndexStaysWithinTheLimit(t *testing.T) {
 	check("without memory even for flat codes", false)
 }
 
-// Operators raise the limit by what NotResident reports. If that left out the index, they would have to do so again.
+// Operators raise the memory limit by the amount that NotResident reports. If the amount left out the index, they would
+// have to raise the limit a second time.
 //
 //test:long
 func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {

@@ -39,7 +39,8 @@ type load struct {
 	markSlow func()
 	// writtenBytes is how much the load has appended to the spill file.
 	writtenBytes int64
-	// copying says that the load is a rewrite in its first step. inherited is what the new set keeps of the old one.
+	// copying is set while a rewrite is in its first step (rewrite.go). inherited is the index state that the rewritten
+	// set takes over from the old set.
 	copying   bool
 	inherited indexState
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
@@ -94,7 +95,8 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= load.bytes
-		// After a purge, the waiting searches start again, with a new load. A failed rewrite leaves the old set.
+		// Neither case is an error for searches. After a purge, the waiting searches retry and start a new load. After
+		// a failed rewrite, the old set still serves.
 		if errors.Is(err, errPurged) || load.copying {
 			err = nil
 		}
@@ -112,10 +114,12 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		close(load.done)
 		switch old := c.sets[key]; {
 		case old == nil:
-		case load.copying || load.purged: // the old set may keep a purged file open, so don't wait for a search
+		case load.copying || load.purged:
+			// The old set may be keeping a purged file open, so reload it now instead of at the next search.
 			c.reloadIfNeeded(old)
 		case old.superseded && load.replacedBytes > 0:
-			// The rewrite has failed to catch up. The next load can use its file, whereas the old set would repeat it.
+			// The rewrite has replaced the file, but has failed to catch up. Remove the old set, which would only start
+			// another rewrite. The next load can use the new file.
 			c.remove(old)
 		}
 	})
@@ -224,7 +228,8 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
 		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
 			set.indexWanted = true
-			// The rows of a set that doesn't fit have filled the memory, but its searches gain more from the index.
+			// If a set doesn't fit, its rows have filled the memory by now. Spill some of them, because the index
+			// speeds up searches more than resident rows do.
 			if set.SpilledChunks() > 0 && set.index == nil && c.mayIndex(set) {
 				need, _ := c.indexSize(set)
 				c.spillForIndex(set, need)
@@ -234,7 +239,8 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 	}
 }
 
-// read reads a set, and returns the log index that it has. The changes of all later commits are in load.missed.
+// read reads a set, and returns the log index whose state the set reflects. The changes of all later commits are in
+// load.missed.
 func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 	for {
 		source := c.readView

@@ -25,7 +25,8 @@ type fileContents struct {
 	mu    sync.Mutex // guards the owners
 }
 
-// openSpillFile opens a spill file, and returns the dimension of its vectors. The file's end is at its first chunk.
+// openSpillFile opens a spill file, and returns the dimension of its vectors. The result's end field is the offset of
+// the first chunk, and the caller advances it while reading.
 func openSpillFile(path string) (_ spillFile, dimension int, err error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -42,7 +43,8 @@ func openSpillFile(path string) (_ spillFile, dimension int, err error) {
 	return spillFile{vector.NewFile(file), int64(fileHeaderBytes)}, dimension, nil
 }
 
-// readSpillFile reads a spill file without the quantized values, up to where a crash may have truncated it.
+// readSpillFile reads the chunk headers of a spill file, but not the quantized values. It stops at the first incomplete
+// chunk, which a crash may have left.
 func readSpillFile(path string) (*fileContents, error) {
 	file, dimension, err := openSpillFile(path)
 	if err != nil {
@@ -70,7 +72,7 @@ func readSpillFile(path string) (*fileContents, error) {
 	return s, nil
 }
 
-// find returns the slot that a vector has or would get.
+// find returns the slot that holds a vector or, if the vector isn't in the table, the free slot where it belongs.
 func (s *fileContents) find(number, sum uint64) (at uint64, found bool) {
 	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
 	for at = (number + sum) * golden >> s.shift; s.slots[at] != 0; at = (at + 1) % uint64(len(s.slots)) {
@@ -121,7 +123,7 @@ func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err 
 	return slices.Concat(parts...), err
 }
 
-// groupByOwner gives the claimed rows to their owners, and returns their number.
+// groupByOwner adds each claimed row to its owner's spans, and returns the number of claimed rows.
 func (s *fileContents) groupByOwner() (claimed int) {
 	owners := make([]*ownerRows, len(s.owners))
 	for _, rows := range s.of {
@@ -175,7 +177,7 @@ func (s *ownedSet) copyClaimed(chunk *vector.Chunk, buffer vector.Block, owners 
 func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
 	s, err := readSpillFile(c.spillPath(coll))
 	if err != nil {
-		return nil, errFileUseless // there is none yet, or it is of no use
+		return nil, errFileUseless // there is no file yet, or it can't be read
 	}
 	missing, err := s.match(c, v, coll)
 	if err != nil {

@@ -17,8 +17,8 @@ type ownedSet struct {
 	// lastOwner and lastRows cache the last lookup in of: consecutive vectors often have the same owner.
 	lastOwner snippet.Owner
 	lastRows  *ownerRows
-	// extraSpans has, for each chunk, how many spans up to its end exist only because their owners' rows aren't
-	// together. It ends at the last chunk that has such a span.
+	// extraSpans[i] is the number of extra spans in chunks 0 to i. A span is extra if it exists only because its
+	// owner's rows aren't contiguous. The slice ends at the last chunk that has an extra span.
 	extraSpans []int
 	// file has the first chunks.
 	file spillFile
@@ -59,7 +59,7 @@ func (s *ownedSet) rowsOf(o snippet.Owner) *ownerRows {
 	return s.lastRows
 }
 
-// put gives a snippet a vector from a log index on.
+// put sets a snippet's vector, as of the given log index.
 func (s *ownedSet) put(index uint64, at Key, v snippet.Vector) {
 	rows := s.rowsOf(at.Owner)
 	s.addRow(rows, s.Put(index, at.Number, rows.number, v))
@@ -83,7 +83,7 @@ func (s *ownedSet) addRow(r *ownerRows, row vector.Row) {
 	r.count++
 }
 
-// extraSpansIn returns how many spans of the first chunks a rewrite would save.
+// extraSpansIn returns how many spans a rewrite would save in the given number of leading chunks.
 func (s *ownedSet) extraSpansIn(chunks int) int {
 	if n := min(chunks, len(s.extraSpans)); n > 0 {
 		return s.extraSpans[n-1]
@@ -91,7 +91,7 @@ func (s *ownedSet) extraSpansIn(chunks int) int {
 	return 0
 }
 
-// spansInOrder yields the spans of one owner after the other.
+// spansInOrder yields all spans of the first owner, then all spans of the second, and so on.
 func spansInOrder(owners []ownerRows) iter.Seq[vector.Span] {
 	return func(yield func(vector.Span) bool) {
 		for _, rows := range owners {

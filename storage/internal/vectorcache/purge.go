@@ -5,10 +5,10 @@ import "errors"
 // errPurged ends a load that began before a purge, and would write deleted vectors to a new spill file.
 var errPurged = errors.New("vectorcache: the load began before a purge")
 
-// Purge removes the spill and index files, and ensures that no later file has a vector that was deleted before the
-// call. Indexes are trained again (indexState.trainedAfter). The sets still have rows for such vectors, so they are
-// loaded again before they are written. Searches use the old sets meanwhile, if there is room for both in
-// the memory or on the disk.
+// Purge removes the spill and index files, and ensures that no later file contains a vector that was deleted before the
+// call. The cached sets still have rows for such vectors, so each of these sets is loaded again before it is written to
+// a new file. Indexes are trained again (indexState.trainedAfter). Meanwhile, searches use the old set if the memory or
+// the disk has room for both the old and the new set.
 func (c *Cache) Purge() error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()

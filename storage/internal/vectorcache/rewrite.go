@@ -12,9 +12,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// New rows are appended to the spill file as they arrive, so each document of an owner is in another place, and costs
-// that owner's searches a read. A rewrite clusters the file by owner, and leaves out the deleted rows. It is a load
-// whose source is the cached set, and has three steps:
+// New rows are appended to the spill file as they arrive. So an owner's documents end up scattered over the file, and a
+// search of that owner needs one disk read for each document. A rewrite clusters the file by owner, and leaves out the
+// deleted rows. It is a load whose source is the cached set, and has three steps:
 //
 //  1. copyByOwner writes a new file. That may take minutes, and needs no memory for each row. The old set goes on
 //     serving searches and taking commits.
@@ -22,17 +22,19 @@ import (
 //  3. openRewritten makes the new set from the headers of the file's chunks, which takes seconds. The load then catches
 //     up with the commits, like any other.
 const (
-	// A file is rewritten when it has a needless span for every rowsPerExtraSpan rows, and at least minExtraSpans. A
-	// changed vector adds at most one span, so at most rowsPerExtraSpan rows are rewritten for each changed vector.
+	// A file is rewritten once it has one extra span (see ownedSet.extraSpans) for every rowsPerExtraSpan rows, and at
+	// least minExtraSpans in all. This bounds the write amplification: a changed vector adds at most one span, so it
+	// causes at most rowsPerExtraSpan rows to be rewritten.
 	rowsPerExtraSpan = 64
 	minExtraSpans    = 256
-	// rewriteRetry is how long a set isn't rewritten after a rewrite has failed, usually for lack of disk space.
+	// rewriteRetry is how long to wait before retrying a failed rewrite. The usual cause is a lack of disk space.
 	rewriteRetry = 10 * time.Minute
 )
 
 var errEvicted = errors.New("vectorcache: the vectors were evicted or deleted meanwhile")
 
-// rewritePath returns the path of a collection's new spill file. Whatever removes all spill files removes it too.
+// rewritePath returns the temporary path of the file that a rewrite writes. The name matches the pattern of spillPaths,
+// so code that removes all spill files removes this file too.
 func (c *Cache) rewritePath(coll uint32) string {
 	return strings.TrimSuffix(c.spillPath(coll), fileSuffix) + ".new" + fileSuffix
 }
@@ -57,14 +59,14 @@ func (c *Cache) startRewrite(set *cachedSet) bool {
 	return true
 }
 
-// rewritten is a new spill file, and what its rows lack to make a set.
+// rewritten is a new spill file, together with the other data that is needed to make a set from it.
 type rewritten struct {
 	file      spillFile
 	dimension int
 	rows      int
-	// runs say whose the rows are, in order.
+	// runs has the owners of the file's rows, run-length encoded in file order.
 	runs []ownerRun
-	// at is the log index of the rows.
+	// at is the log index whose state the file reflects.
 	at uint64
 	// flatCodes is an index of the kind FlatOnly with a code for each of the rows, or nil.
 	flatCodes *vector.Index
@@ -75,7 +77,7 @@ type ownerRun struct {
 	rows  int
 }
 
-// rewrite returns a set with a new file, and the log index that the set has.
+// rewrite runs the three steps of a rewrite. It returns the new set, and the log index whose state that set reflects.
 func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
 	began := time.Now()
 	var r rewritten
@@ -166,8 +168,9 @@ func (r *rewritten) addRuns(chunk *vector.Chunk, names []snippet.Owner) {
 	}
 }
 
-// mayCopy returns why a rewrite must stop, or nil. The disk must have room for all that is left to write, and then
-// still so much spare space that diskHasRoom keeps the files, both before and after the switch.
+// mayCopy returns nil if a rewrite may continue, and otherwise the reason why it must stop. The disk must have room for
+// the rest of the new file. Enough spare space must also remain that diskHasRoom doesn't delete the spill files, either
+// before or after switchFiles.
 func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
@@ -186,7 +189,8 @@ func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
 	return c.stillWanted(key, load)
 }
 
-// stillWanted returns why a rewrite is of no use any more, or nil. The caller holds c.fileMu and c.mu.
+// stillWanted returns nil if a rewrite is still useful, and otherwise the reason why it isn't. The caller holds
+// c.fileMu and c.mu.
 func (c *Cache) stillWanted(key setKey, load *load) error {
 	switch {
 	case load.purged:
@@ -206,7 +210,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	if err := c.stillWanted(key, load); err != nil {
 		return err
 	}
-	// ext4 would write the whole new file to the disk before it lets a rename replace another file.
+	// Remove the old file first. If a rename replaces a file, ext4 first flushes the whole new file to the disk.
 	path := c.spillPath(key.coll)
 	if err := c.removeFile(path); err != nil {
 		return err
@@ -222,8 +226,8 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	load.searched = old.searched
 	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(len(r.runs))*bytesPerOwner
 	c.spillDownTo(c.loadLimit()-load.bytes, c.now())
-	// Without memory for both sets, the old one goes now. Searches of the whole collection then wait for step 3, and
-	// owners get sets of their own.
+	// If both sets don't fit into memory, the old set is removed now. Until the new set is installed, searches of the
+	// whole collection wait, and searched owners get sets of their own.
 	if c.used+load.bytes > c.opts.LimitBytes {
 		c.remove(old)
 		if r.flatCodes != nil {
@@ -237,7 +241,8 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 // giveUpRewrite removes the new file of a rewrite that has ended with an error.
 func (c *Cache) giveUpRewrite(key setKey, r *rewritten, err error) {
 	if r.file.File != nil {
-		_ = errors.Join(r.file.Discard(), os.Remove(c.rewritePath(key.coll))) // otherwise the next start removes it
+		// If this fails, the next start removes the file.
+		_ = errors.Join(r.file.Discard(), os.Remove(c.rewritePath(key.coll)))
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

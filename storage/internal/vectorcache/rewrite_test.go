@@ -20,7 +20,8 @@ import (
 // The rows fill whole chunks, so all of them can be spilled.
 const scatteredRows, scatteredOwners = 12*vector.ChunkRows - 8, 20
 
-// newScattered returns a collection whose owners have written in turns, in a cache with so many bytes for each vector.
+// newScattered returns a collection whose owners' rows are interleaved. The cache's memory limit is bytesPerVector for
+// each vector.
 func newScattered(t *testing.T, dim int, bytesPerVector int64) (*memoryDB, *snippet.Collection) {
 	db := newDB(t)
 	c := db.embed("c", scatteredRows, scatteredOwners, dim)
@@ -41,7 +42,7 @@ func (db *memoryDB) awaitLoads(c *snippet.Collection) (set *cachedSet) {
 	return set
 }
 
-// spans returns in how many places an owner's rows are.
+// spans returns the number of spans over which one owner's rows are spread.
 func (db *memoryDB) spans(c *snippet.Collection) int {
 	s, _ := db.snapshot(c, owner(3))
 	return len(slices.Concat(s.Scopes[0].Spans...))
@@ -111,7 +112,8 @@ func TestSpilledRowsAreSortedByOwnerWhileTheOldFileServes(t *testing.T) {
 	}
 }
 
-// The memory is that of ten million vectors in 1 GiB. It has no room for lists, nor for the bookkeeping of two sets.
+// The cache has as much memory per vector as ten million vectors have in 1 GiB. That is too little for inverted lists,
+// and too little for the bookkeeping of two sets.
 func TestFlatCodesFitWhereListsDoNotAndOutliveARewrite(t *testing.T) {
 	db, c := newScattered(t, 384, 107)
 	db.opts.ApproximateFrom = 1000
@@ -192,7 +194,7 @@ func TestASpilledSetServesWhileAPurgeRewritesItsFile(t *testing.T) {
 	}
 }
 
-// The load misses more vectors than it may keep, or more changes than it may remember.
+// A load must finish even if the commits during it exceed maxMissedBytes or maxMissedChanges.
 func TestSteadyWritesDoNotStarveALoad(t *testing.T) {
 	const dim, rows = 4096, 200
 	for _, overflowed := range []bool{false, true} {
@@ -222,7 +224,8 @@ func TestSteadyWritesDoNotStarveALoad(t *testing.T) {
 	}
 }
 
-// A set remembers only its recent commits. A snapshot outlives them, and a request for an older one is stale.
+// A set remembers only its recent commits. An existing snapshot stays valid after its commit is forgotten, but a new
+// request for such an old log index gets no snapshot.
 func TestOldViewsAfterManyCommits(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 40, scatteredOwners, 8)
@@ -264,7 +267,7 @@ func TestOnlyAnOwnerOfMostVectorsWaitsForTheLoadOfItsCollection(t *testing.T) {
 	}
 }
 
-// holdRewrite starts a rewrite on a disk with so much spare space, and stops it before it copies the first row.
+// holdRewrite starts a rewrite on a disk with the given spare space, and pauses it before it copies the first row.
 func (db *memoryDB) holdRewrite(c *snippet.Collection, spare int64) (resume func()) {
 	held, resume := db.holdFileWrites()
 	wait := db.opts.SpareBytes
@@ -311,7 +314,7 @@ func TestARewriteThatCannotCatchUpIsNotRepeated(t *testing.T) {
 	}
 }
 
-// A purged file has no name any more, but takes its space until the rewrite has ended.
+// A purge unlinks the old file, but the file stays open and takes disk space until the rewrite has ended.
 func TestARewriteAfterAPurgeLeavesSpareSpaceForItsFile(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	spare := db.fileBytes()*3/2 + writeBytes

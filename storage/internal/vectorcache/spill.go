@@ -111,7 +111,8 @@ func (c *Cache) writeSome() error {
 		if !room || !key.all {
 			continue
 		}
-		// A running load uses the file itself, unless it is copying the set to a new one.
+		// Don't append while a load is running, because the load uses the file. The exception is the first step of a
+		// rewrite, which writes to a different file.
 		if load := c.loads[key]; set.superseded || load != nil && !load.copying {
 			continue
 		}
@@ -203,7 +204,8 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 	return nil
 }
 
-// writeTime returns how long writing some bytes should take, so that the Raft log doesn't wait for the disk.
+// writeTime returns the time over which a write of this size should be spread. Throttling the writes keeps the Raft log
+// from waiting for the disk.
 func writeTime(bytes int64) time.Duration { return writeInterval * time.Duration(bytes) / writeBytes }
 
 // pause waits, and returns an error if the cache is closed.

@@ -236,7 +236,8 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	}
 }
 
-// After a file couldn't be written, nobody watches the disk any more. So there must be no new files.
+// After a failed write of a file, the goroutine that watches the free disk space ends. Nothing would then remove files
+// from a full disk, so the cache must not create any.
 //
 //test:long
 func TestNoFilesAfterOneFailed(t *testing.T) {
