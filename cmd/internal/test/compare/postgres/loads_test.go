@@ -10,14 +10,18 @@ const (
 	manyClients = 16
 	allOwners   = 200 // at scale 1
 
+	// putsPerRound is how many large documents are written in one round, at scale 1.
+	putsPerRound = 2560
+
 	// minRecall is the recall@10 that approximate searches must reach.
 	minRecall = 0.99
 
-	allLoads = "workflow single agent whole"
+	allLoads = "workflow new single agent whole"
 )
 
 var loads = map[string]func(*run){
 	"workflow": (*run).workflow,
+	"new":      (*run).newDocuments,
 	"single":   (*run).single,
 	"agent":    (*run).agent,
 	"whole":    (*run).whole,
@@ -27,17 +31,29 @@ var loads = map[string]func(*run){
 func (r *run) workflow() {
 	// With a multiple of the clients, each document has one client, so its last version is known.
 	stored := manyClients * r.scaled(125)
+	r.putDocuments("replace a document of 8 snippets", stored, stored)
+}
+
+// newDocuments has the same workers store documents that don't exist yet. Replacing favours snipdb, which never writes
+// the postings of a snippet that is soon replaced. Here every snippet has to be indexed.
+func (r *run) newDocuments() {
+	stored := manyClients * r.scaled(125)
+	r.putDocuments("store a new document of 8 snippets", stored, stored+r.perRound(putsPerRound))
+}
+
+// putDocuments loads `stored` large documents, and then measures further puts. The ids repeat after `ids` documents.
+func (r *run) putDocuments(name string, stored, ids int) {
 	var versions []document
-	for i := range stored + r.perRound(2560) {
-		n := i % stored
+	for i := range stored + r.perRound(putsPerRound) {
+		n := i % ids
 		d := r.data.document(n%allOwners, fmt.Sprint("doc-", n), shape{snippets: 8, characters: 500})
 		versions = append(versions, d)
 	}
 	r.bulkLoad(versions[:stored])
 	r.postgres.checkPlans("delete")
-	replace := each(versions[stored:], func(db database, d document) operation { return operation{db.replace(d)} })
-	r.measure(row{name: "replace a document of 8 snippets", clients: manyClients, writes: true}, replace)
-	r.checkStored(versions[len(versions)-stored:])
+	puts := each(versions[stored:], func(db database, d document) operation { return operation{db.replace(d)} })
+	r.measure(row{name: name, clients: manyClients, writes: true}, puts)
+	r.checkStored(versions[len(versions)-ids:])
 }
 
 // single adds facts of one short snippet.

@@ -145,9 +145,11 @@ func (s *snipdb) bulkLoad(docs []document) func() {
 	}
 }
 
-// catchUp takes a snapshot, which writes RocksDB's memtables to disk.
+// catchUp takes a snapshot, which writes RocksDB's memtables to disk. Each node also gets a search by text, because a
+// node that nobody searches puts off indexing its newest snippets.
 func (s *snipdb) catchUp() {
 	for _, n := range s.nodes {
+		n.Must(http.StatusOK, http.MethodPost, collection+"/search", wire.SearchInput{Text: "trees"}, nil)
 		n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil)
 	}
 }
