@@ -522,6 +522,15 @@ func TestAStartReadsTheSpillFile(t *testing.T) {
 	restart()
 	check("after a stop", 1, newest)
 
+	// Before the collection is loaded, a large owner's rows come from the file too. One of them is outdated there.
+	among := snippet.Search{Vector: replaced, Owners: []snippet.Owner{owner(2)}}
+	wantIDs := idsOf(mustSearch(t, db, "c", among))
+	reopenVectors(db, func(*vectorcache.Options) {})
+	got := idsOf(mustSearch(t, db, "c", among))
+	if s := db.vectors.Stats(); !slices.Equal(got, wantIDs) || s.FromFile == 0 || s.FromFile+s.FromDatabase != documents/5 {
+		t.Errorf("an owner finds %v, want %v: %+v", got, wantIDs, s)
+	}
+
 	scratch, err := st.NewScratch()
 	must(t, err)
 	must(t, os.Remove(scratch))

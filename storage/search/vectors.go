@@ -73,8 +73,15 @@ func (x *searcher) prepareVectors() error {
 	allowed := (x.q.Approximate || x.coll.Approximate) && !x.q.Exact
 	wholeCollection := x.knownOwners == nil // the approximate index can't be limited to the rows of some owners
 	x.approximate = allowed && wholeCollection && vectorcache.CanApproximate(x.coll)
-	request := vectorcache.Request{Collection: x.coll, Owners: x.knownOwners, Vectors: x.counts.Embedded,
-		OwnerCount: int64(len(x.knownOwners)), Index: x.view.Index(), Approximate: x.approximate}
+	request := vectorcache.Request{
+		Collection:    x.coll,
+		Owners:        x.knownOwners,
+		OwnerSnippets: x.textIndex.KnownSnippets,
+		Vectors:       x.counts.Embedded,
+		OwnerCount:    int64(len(x.knownOwners)),
+		Index:         x.view.Index(),
+		Approximate:   x.approximate,
+	}
 	if wholeCollection {
 		request.OwnerCount = x.counts.Owners()
 	}

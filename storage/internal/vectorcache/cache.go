@@ -296,7 +296,9 @@ type Request struct {
 	Collection *snippet.Collection
 	// Owners are the searched owners, each once; nil means the whole collection.
 	Owners []snippet.Owner
-	// Vectors is the number of their vectors, and OwnerCount at least the number of the owners that have these.
+	// OwnerSnippets has the number of snippets of each owner in Owners.
+	OwnerSnippets []int64
+	// Vectors is the number of the searched vectors. OwnerCount is an upper bound on the number of their owners.
 	Vectors, OwnerCount int64
 	// Index is the log index of the search's view.
 	Index uint64
@@ -350,15 +352,15 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	}
 	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
-	var missing []setKey
+	var missing []missingSet
 	if r.Owners == nil {
-		missing = []setKey{all}
+		missing = []missingSet{{all, r.Vectors}}
 	}
-	for _, o := range r.Owners {
+	for i, o := range r.Owners {
 		key := setKey{coll: r.Collection.VectorSpace(), owner: o}
 		switch set := c.use(key, r.Collection.Dimension); {
 		case set == nil:
-			missing = append(missing, key)
+			missing = append(missing, missingSet{key, min(r.OwnerSnippets[i], r.Vectors)})
 		case !set.knows(r.Index):
 			return nil, nil, ErrStale
 		default:
@@ -373,39 +375,16 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, ErrClosed
 	}
-	whole := c.loads[all]
-	if whole != nil && whole.quickerThanOwners(r) {
-		missing = []setKey{all}
-	}
-	loads := c.loadsOf(missing, r)
-	if loads == nil && whole != nil && whole.quickerThanDatabase(r) { // there is no room for the owners' sets
-		loads = c.loadsOf([]setKey{all}, r)
-	}
+	loads := c.chooseLoads(missing, r)
 	if loads == nil {
 		return nil, nil, nil
+	}
+	for _, load := range loads {
+		load.searched = c.now()
 	}
 	c.loadWaits++
 	// A load reads a newer view than the search has, so the search starts again afterwards.
 	return nil, loads, ErrStale
-}
-
-// loadsOf returns the loads of the sets that a request lacks, and starts the loads that aren't running. It returns nil
-// if there is no room for the sets.
-func (c *Cache) loadsOf(missing []setKey, r Request) (loads []*load) {
-	need := r.Vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, r.Vectors)*bytesPerOwner
-	for _, key := range missing {
-		load := c.loads[key]
-		if load == nil {
-			load = c.startLoadIfRoom(key, r.Collection, need)
-			if load == nil {
-				return nil
-			}
-			need = 0 // the first load has reserved the memory for all sets
-		}
-		load.searched = c.now()
-		loads = append(loads, load)
-	}
-	return loads
 }
 
 // snapshotOf returns the vectors of a request from the set of the whole collection.

@@ -4,6 +4,7 @@
 //
 //	cache.go     commits, and the snapshots that searches take
 //	owners.go    the rows of each owner
+//	loadplan.go  which loads a search waits for
 //	load.go      loading a set from the database
 //	loadfile.go  loading a set with the help of its spill file
 //	loadowner.go loading one large owner from the spill file

@@ -157,14 +157,17 @@ func (db *memoryDB) snapshot(c *snippet.Collection, owners ...snippet.Owner) (*S
 	for {
 		v := db.state.Load()
 		r := Request{Collection: c, Owners: owners, Index: v.index, Approximate: c.Approximate}
-		seen := map[snippet.Owner]bool{}
+		seen := map[snippet.Owner]int64{}
 		for key := range v.colls[c.ID] {
 			if owners == nil || slices.Contains(owners, key.Owner) {
 				r.Vectors++
-				seen[key.Owner] = true
+				seen[key.Owner]++
 			}
 		}
 		r.OwnerCount = int64(len(seen))
+		for _, o := range owners {
+			r.OwnerSnippets = append(r.OwnerSnippets, seen[o])
+		}
 		s, err := db.Get(db.tb.Context(), r)
 		if !errors.Is(err, ErrStale) {
 			must(db.tb, err)

@@ -32,6 +32,8 @@ type load struct {
 	err  error
 	// bytes is the memory that is reserved for it.
 	bytes int64
+	// parallel says that the set is large enough to be read by several goroutines.
+	parallel bool
 	// spilled: the set doesn't fit into the memory, so it stays in its spill file. slow is closed if the file has to be
 	// written first, which no search waits for.
 	spilled  bool
@@ -50,38 +52,21 @@ type load struct {
 	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	missed   missedChanges
-	// abandoned: the collection was deleted or purged meanwhile.
+	// largeOwner says that the set of a single owner is worth copying from the collection's spill file.
+	largeOwner bool
+	// abandoned says that the set isn't wanted any more, for example because its collection was deleted or purged.
 	abandoned bool
+	// cancel ends the load of a single owner early.
+	cancel context.CancelFunc
 	// purged: it began before a purge, so it must not write a spill file. Cache.fileMu guards it.
 	purged bool
 }
 
 func newLoad(bytes int64, spilled bool) *load {
 	l := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
+	l.parallel = bytes >= splitBytes
 	l.markSlow = sync.OnceFunc(func() { close(l.slow) })
 	return l
-}
-
-// quickerThanOwners reports whether the load of a whole collection will probably end before the loads of the request's
-// owners would. That is so if one owner has most of a large collection, or if many owners have much of it together.
-func (l *load) quickerThanOwners(r Request) bool {
-	all := int64(r.Collection.Embedded)
-	return l.quickerThanDatabase(r) && fileReadCost(r.Vectors, int64(len(r.Owners)), all) >= all
-}
-
-// quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
-// could be read from the database.
-func (l *load) quickerThanDatabase(r Request) bool {
-	if l.withoutFile.Load() {
-		return false
-	}
-	select {
-	case <-l.slow:
-		return false
-	default:
-		storedBytes := r.Vectors * 4 * int64(r.Collection.Dimension)
-		return storedBytes >= splitBytes && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
-	}
 }
 
 // startLoad starts a load in the background. The caller holds c.mu.
@@ -89,15 +74,18 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 	load := newLoad(bytes, spilled)
 	c.loads[key] = load
 	c.addUsed(bytes)
+	ctx, cancel := context.WithCancel(c.ctx)
+	load.cancel = cancel
 	c.background.Go(func() {
-		read, at, err := c.read(key, load)
+		defer cancel()
+		read, at, err := c.read(ctx, key, load)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= load.bytes
-		// Neither case is an error for searches. After a purge, the waiting searches retry and start a new load. After
-		// a failed rewrite, the old set still serves.
-		if errors.Is(err, errPurged) || load.copying {
+		// None of these cases is an error for searches. After a purge or a cancelled load, the waiting searches retry.
+		// After a failed rewrite, the old set still serves.
+		if errors.Is(err, errPurged) || ctx.Err() != nil || load.copying {
 			err = nil
 		}
 		if spilled && err != nil { // until the next try, searches read the stored vectors
@@ -128,9 +116,7 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 
 // install adds a set that was read at a log index to the cache, and applies the changes that were committed since.
 func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
-	// Searches prefer the set of the whole collection, so an owner's set that is ready later would only take memory.
-	tooLate := !key.all && c.sets[setKey{coll: key.coll, all: true}] != nil
-	if load.abandoned || tooLate {
+	if load.abandoned {
 		return
 	}
 	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched, indexState: load.inherited}
@@ -141,6 +127,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	}
 	if key.all { // no search will use the sets of the collection's owners again
 		c.removeSetsOf(key.coll)
+		c.cancelOwnerLoads(key.coll)
 	}
 	if set.searched.IsZero() { // no search has asked for it, so it is the first to give way
 		set.element = c.lru.PushBack(set)
@@ -168,6 +155,19 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	}
 	c.maintainIndex(set, false)
 	c.pageIn(set)
+}
+
+// cancelOwnerLoads ends the loads of a collection's single owners. Their reserved memory is released at once, so that it
+// doesn't keep out the collection's own rows or its index.
+func (c *Cache) cancelOwnerLoads(coll uint32) {
+	for key, load := range c.loads {
+		if key.coll == coll && !key.all {
+			load.abandoned = true
+			load.cancel()
+			c.used -= load.bytes
+			load.bytes = 0
+		}
+	}
 }
 
 // Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
@@ -241,17 +241,17 @@ func (c *Cache) warmIndexes(colls []snippet.Collection) {
 
 // read reads a set, and returns the log index whose state the set reflects. The changes of all later commits are in
 // load.missed.
-func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
+func (c *Cache) read(ctx context.Context, key setKey, load *load) (*ownedSet, uint64, error) {
 	for {
-		source := c.readView
+		source := func() (*ownedSet, uint64, error) { return c.readView(ctx, key, load) }
 		c.mu.Lock()
 		if load.copying {
-			source = c.rewrite
+			source = func() (*ownedSet, uint64, error) { return c.rewrite(key, load) }
 		}
 		load.missed = missedChanges{} // the source will have all commits so far
 		load.inherited.index = nil
 		c.mu.Unlock()
-		set, at, err := source(key, load)
+		set, at, err := source()
 		if err == nil {
 			set.BuildLookup()
 			at, err = c.catchUp(set, at, key.coll, load)
@@ -266,20 +266,23 @@ func (c *Cache) read(key setKey, load *load) (*ownedSet, uint64, error) {
 }
 
 // readView reads a set from a view of the database, and returns the view's log index.
-func (c *Cache) readView(key setKey, load *load) (*ownedSet, uint64, error) {
+func (c *Cache) readView(ctx context.Context, key setKey, load *load) (*ownedSet, uint64, error) {
 	v, err := c.db.View()
 	if err != nil {
 		return nil, 0, err
 	}
 	defer v.Close()
 	var set *ownedSet
-	if key.all {
+	switch {
+	case key.all:
 		set, err = c.readWithFile(v, key.coll, load)
-	} else {
-		set, err = c.readOwnerWithFile(v, key)
+	case load.largeOwner:
+		set, err = c.readOwnerWithFile(ctx, v, key)
+	default:
+		err = errFileUseless
 	}
 	if errors.Is(err, errFileUseless) {
-		set, err = c.readDatabase(v, key, load)
+		set, err = c.readDatabase(ctx, v, key, load)
 	}
 	if err != nil {
 		return nil, 0, err
@@ -288,7 +291,7 @@ func (c *Cache) readView(key setKey, load *load) (*ownedSet, uint64, error) {
 }
 
 // readDatabase reads all vectors of a set from the database.
-func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err error) {
+func (c *Cache) readDatabase(ctx context.Context, v View, key setKey, load *load) (_ *ownedSet, err error) {
 	load.withoutFile.Store(true)
 	all := newOwnedSet(0)
 	if load.spilled {
@@ -296,7 +299,7 @@ func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err e
 		load.markSlow()
 		next := new(Key)
 		for next != nil {
-			if all, next, err = addVectors(c.ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err != nil {
+			if all, next, err = addVectors(ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err != nil {
 				return nil, err
 			}
 			if err = c.spill(all, key.coll, load); err != nil {
@@ -308,11 +311,11 @@ func (c *Cache) readDatabase(v View, key setKey, load *load) (_ *ownedSet, err e
 		if !key.all {
 			owner = &key.owner
 		}
-		scans, err := v.Vectors(key.coll, owner, load.bytes >= splitBytes)
+		scans, err := v.Vectors(key.coll, owner, load.parallel)
 		if err != nil {
 			return nil, err
 		}
-		parts, err := inParallel(c.ctx, scans, readVectors)
+		parts, err := inParallel(ctx, scans, readVectors)
 		if err != nil {
 			return nil, err
 		}

@@ -9,54 +9,24 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
-// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's rows are
-// copied from the collection's spill file.
-
-// The costs below are rough estimates. Their unit is the time that the load of a whole collection spends on one row of
-// the spill file.
-const (
-	// storedReadCost is the cost of reading and quantizing one stored vector.
-	storedReadCost = 32
-	// rowCopyCost is the cost of checking one of an owner's rows and copying it from the spill file.
-	rowCopyCost = 2
-	// headerRowsPerCost is how many rows can be skipped in the headers of the file's chunks for one unit.
-	headerRowsPerCost = 4
-)
-
-// fileReadCost estimates the cost of copying some owners' vectors from a spill file that has fileRows rows. The file
-// doesn't name the owners, so the load of each owner reads the headers of all chunks.
-func fileReadCost(vectors, owners, fileRows int64) int64 {
-	return vectors*rowCopyCost + owners*fileRows/headerRowsPerCost
-}
-
 // chunksPerPart is how many chunks one goroutine copies at a time.
 const chunksPerPart = 16
 
 // readOwnerWithFile loads one owner's vectors with the help of the collection's spill file. The returned set is
 // resident, and doesn't depend on the file. The error is errFileUseless if the file is missing, or if reading the
 // stored vectors is quicker.
-func (c *Cache) readOwnerWithFile(v View, key setKey) (*ownedSet, error) {
+func (c *Cache) readOwnerWithFile(ctx context.Context, v View, key setKey) (*ownedSet, error) {
 	file, dimension, err := openSpillFile(c.spillPath(key.coll))
 	if err != nil {
 		return nil, errFileUseless
 	}
 	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return nil, errFileUseless
-	}
-	wanted, err := ownerDigests(c.ctx, v, key)
+	wanted, err := ownerDigests(ctx, v, key)
 	if err != nil {
 		return nil, err
 	}
 	vectors := int64(len(wanted))
-	fileRows := info.Size() / vector.FileBytesPerVector(dimension)
-	if fileReadCost(vectors, 1, fileRows) >= vectors*storedReadCost {
-		return nil, errFileUseless
-	}
-
-	chunks, err := claimRows(c.ctx, file, dimension, wanted)
+	chunks, err := claimRows(ctx, file, dimension, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +35,7 @@ func (c *Cache) readOwnerWithFile(v View, key setKey) (*ownedSet, error) {
 	if claimed <= vectors/2 || int64(len(chunks))*vector.ChunkRows*rowCopyCost >= claimed*storedReadCost {
 		return nil, errFileUseless
 	}
-	copied, err := inParallel(c.ctx, slices.Collect(slices.Chunk(chunks, chunksPerPart)),
+	copied, err := inParallel(ctx, slices.Collect(slices.Chunk(chunks, chunksPerPart)),
 		func(ctx context.Context, chunks []*vector.Chunk) (*ownedSet, error) {
 			return copyOwner(ctx, chunks, dimension, key.owner)
 		})
@@ -77,7 +47,7 @@ func (c *Cache) readOwnerWithFile(v View, key setKey) (*ownedSet, error) {
 	for _, number := range slices.Sorted(maps.Keys(wanted)) {
 		missing = append(missing, Key{Owner: key.owner, Number: number})
 	}
-	stored, err := readMissing(c.ctx, v, key.coll, missing)
+	stored, err := readMissing(ctx, v, key.coll, missing)
 	if err != nil {
 		return nil, err
 	}

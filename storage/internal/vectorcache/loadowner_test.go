@@ -71,25 +71,55 @@ func TestALargeOwnerWaitsForTheCollectionOnlyIfItsOwnSetDoesNotFit(t *testing.T)
 		}
 		whole := newLoad(0, true)
 		db.loads[setKey{coll: c.ID, all: true}] = whole
-		r := Request{Collection: c, Owners: []snippet.Owner{owner(0)}, Vectors: largeOwnerVectors, OwnerCount: 1}
-		_, loads, _ := db.find(r)
+		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
 		if len(loads) != 1 || (loads[0] == whole) == fits {
 			t.Errorf("fits: %v; the search waits for %v, and the collection's load is %p", fits, loads, whole)
 		}
 	}
 }
 
-func TestAnOwnersSetIsNotKeptBesideThatOfTheCollection(t *testing.T) {
+// requestOf returns a request for the owners first, first+1 and so on, which have the given numbers of vectors.
+func requestOf(c *snippet.Collection, first int, vectors ...int64) Request {
+	r := Request{Collection: c, OwnerSnippets: vectors, OwnerCount: int64(len(vectors))}
+	for i, n := range vectors {
+		r.Owners = append(r.Owners, owner(first+i))
+		r.Vectors += n
+	}
+	return r
+}
+
+func TestInterleavedOwnersAreCopiedUnlessTheyAreThinlySpread(t *testing.T) {
+	for owners, copied := range map[int]bool{3: true, 40: false} {
+		db := newDB(t)
+		c := db.embed("c", 2*chunksPerPart*vector.ChunkRows, owners, 8)
+		db.writeAll()
+		db.restart()
+		db.check(c, owner(1), owner(2))
+		if s := db.Stats(); (s.FromFile > s.FromDatabase) != copied {
+			t.Errorf("%d owners: %+v", owners, s)
+		}
+	}
+}
+
+func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 	db, c := withLargeOwner(t)
-	db.warm()
-	key := setKey{coll: c.ID, owner: owner(0)}
-	db.mu.Lock()
-	late := db.startLoad(key, 0, false)
+	all := setKey{coll: c.ID, all: true}
+	whole := newLoad(0, false)
+	read, at, err := db.read(t.Context(), all, whole)
+	must(t, err)
+
+	db.mu.Lock() // holds up the owner's load
+	late := db.startLoad(setKey{coll: c.ID, owner: owner(0)}, 1<<20, false)
+	late.largeOwner = true
+	before := db.fromFile.Load()
+	db.install(all, whole, read, at)
+	reserved := db.used - db.sets[all].bytes
 	db.mu.Unlock()
 	<-late.done
+
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	if db.sets[key] != nil {
-		t.Error("the owner's set takes memory, although no search will use it")
+	if copied := db.fromFile.Load() - before; copied > 0 || reserved > 0 || late.err != nil || len(db.sets) != 1 {
+		t.Errorf("%d rows copied, %d bytes reserved, %d sets, error %v", copied, reserved, len(db.sets), late.err)
 	}
 }

@@ -37,7 +37,7 @@ func TestALoadFromBeforeAPurgeWritesNoFile(t *testing.T) {
 	key, load := setKey{coll: c.ID, all: true}, newLoad(0, true)
 	db.loads[key] = load
 	must(t, db.Purge())
-	if _, _, err := db.read(key, load); !errors.Is(err, errPurged) || len(spillPaths(db.dir)) > 0 {
+	if _, _, err := db.read(t.Context(), key, load); !errors.Is(err, errPurged) || len(spillPaths(db.dir)) > 0 {
 		t.Errorf("the load ended with %v, and the files are %v", err, spillPaths(db.dir))
 	}
 }

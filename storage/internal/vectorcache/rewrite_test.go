@@ -245,20 +245,20 @@ func TestOldViewsAfterManyCommits(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOwnerOfMostVectorsWaitsForTheLoadOfItsCollection(t *testing.T) {
+func TestOnlyOwnersOfALargeShareWaitForTheLoadOfTheirCollection(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
 	whole := newLoad(0, true)
 	db.loads[setKey{coll: c.ID, all: true}] = whole
-	waits := func(who int, vectors int64) bool {
-		_, loads, _ := db.find(Request{Collection: c, Owners: []snippet.Owner{owner(who)}, Vectors: vectors})
+	waits := func(who int, vectors ...int64) bool {
+		_, loads, _ := db.find(requestOf(c, who, vectors...))
 		return slices.Contains(loads, whole)
 	}
 	db.setLimit(16 << 30) // each of the owners would fit
-	if waits(1, 10_000) || waits(2, 800_000) {
+	if waits(1, 10_000) || waits(2, 800_000) || waits(10, 5, 5, 5, 800_000) {
 		t.Error("an owner of a small share waits for the whole collection")
 	}
-	if !waits(3, 6_000_000) {
+	if !waits(3, 6_000_000) || !waits(20, slices.Repeat([]int64{50_000}, 100)...) {
 		t.Error("most of the collection is loaded twice")
 	}
 	whole.markSlow()
@@ -407,7 +407,7 @@ func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 10, 1, 384)
 	whole := newLoad(0, false)
-	_, _, err := db.read(setKey{coll: c.ID, all: true}, whole)
+	_, _, err := db.read(t.Context(), setKey{coll: c.ID, all: true}, whole)
 	must(t, err)
 	c.Embedded = 10_000_000
 	if whole.quickerThanDatabase(Request{Collection: c, Vectors: 800_000}) {

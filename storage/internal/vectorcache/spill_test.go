@@ -220,7 +220,7 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	key := setKey{coll: c.ID, all: true}
 	load := newLoad(0, false)
 	db.loads[key] = load
-	read, at, err := db.read(key, load)
+	read, at, err := db.read(t.Context(), key, load)
 	must(t, err)
 	db.commit(c, nil, c.ID)
 	must(t, db.writeSome())

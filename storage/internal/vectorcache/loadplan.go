@@ -1,0 +1,102 @@
+package vectorcache
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+)
+
+// Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
+// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's rows are
+// copied from the collection's spill file.
+
+// The costs below are rough estimates. Their unit is the time that the load of a whole collection spends on one row of
+// the spill file.
+const (
+	// storedReadCost is the cost of reading and quantizing one stored vector.
+	storedReadCost = 32
+	// rowCopyCost is the cost of checking one of an owner's rows and copying it from the spill file.
+	rowCopyCost = 2
+	// headerRowsPerCost is how many rows can be skipped in the headers of the file's chunks for one unit.
+	headerRowsPerCost = 4
+)
+
+// missingSet is a set that a search needs and the cache lacks, with an upper bound on the number of its vectors.
+type missingSet struct {
+	key     setKey
+	vectors int64
+}
+
+// databaseCost estimates the cost of reading the set's stored vectors.
+func (m missingSet) databaseCost() int64 { return m.vectors * storedReadCost }
+
+// fileCost estimates the cost of copying the set from the spill file of a collection with allVectors vectors. The file
+// doesn't name the owners, so the load reads the headers of all chunks. That pays from about 1 % of the collection.
+func (m missingSet) fileCost(allVectors int64) int64 {
+	return m.vectors*rowCopyCost + allVectors/headerRowsPerCost
+}
+
+// chooseLoads returns the loads that a search should wait for. The result is nil if there is no room for the missing
+// sets, so that the search has to read the stored vectors. The caller holds c.mu.
+func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
+	whole := c.loads[setKey{coll: r.Collection.VectorSpace(), all: true}]
+	if whole == nil || !whole.quickerThanDatabase(r) {
+		return c.startMissing(missing, r)
+	}
+	// The whole collection is on its way. Owners still get their own sets if that is quicker and there is room.
+	allVectors := int64(r.Collection.Embedded)
+	var cost int64
+	for _, m := range missing {
+		cost += min(m.databaseCost(), m.fileCost(allVectors))
+	}
+	if cost < allVectors {
+		if loads := c.startMissing(missing, r); loads != nil {
+			return loads
+		}
+	}
+	return []*load{whole}
+}
+
+// quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
+// could be read from the database.
+func (l *load) quickerThanDatabase(r Request) bool {
+	if l.withoutFile.Load() {
+		return false
+	}
+	select {
+	case <-l.slow:
+		return false
+	default:
+		storedBytes := r.Vectors * 4 * int64(r.Collection.Dimension)
+		return storedBytes >= splitBytes && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
+	}
+}
+
+// startMissing returns the loads of the missing sets, and starts the loads that aren't running. It returns nil if there
+// is no room for the sets.
+func (c *Cache) startMissing(missing []missingSet, r Request) (loads []*load) {
+	// A search needs all of its sets, so the first load reserves the memory for all. The largest set goes first, because
+	// its load holds the reservation longest.
+	slices.SortFunc(missing, func(a, b missingSet) int { return cmp.Compare(b.vectors, a.vectors) })
+	var vectors int64
+	for _, m := range missing {
+		if c.loads[m.key] == nil {
+			vectors = min(vectors+m.vectors, r.Vectors)
+		}
+	}
+	need := vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, vectors)*bytesPerOwner
+	for _, m := range missing {
+		load := c.loads[m.key]
+		if load == nil {
+			load = c.startLoadIfRoom(m.key, r.Collection, need)
+			if load == nil {
+				return nil
+			}
+			load.largeOwner = m.fileCost(int64(r.Collection.Embedded)) < m.databaseCost()
+			need = 0
+		}
+		loads = append(loads, load)
+	}
+	return loads
+}
