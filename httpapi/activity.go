@@ -8,8 +8,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// beginActivity starts the record of a request that has passed the checks, and returns a context that measures its
-// waits. Probes and operators' requests aren't recorded: audit logs what the latter change.
+// beginActivity starts recording a request that has passed the checks, and returns a context that measures the
+// request's time in queues. Health probes and admin requests aren't recorded here; admin changes are logged by audit.
 func (x *exchange) beginActivity(ctx context.Context) context.Context {
 	if x.route.Class == classAdmin || x.route.Class == classHealth {
 		return ctx
@@ -26,7 +26,7 @@ func (x *exchange) beginActivity(ctx context.Context) context.Context {
 	return fair.WithWaits(ctx, &a.Waits)
 }
 
-// namedOwner returns the token's owner, or else the one that the path or the query names, or else zero.
+// namedOwner returns the token's owner, or else the owner in the path or the query, or else the zero owner.
 func (x *exchange) namedOwner() snippet.Owner {
 	if !x.scope.IsZero() {
 		return x.scope

@@ -68,7 +68,7 @@ func TestDeletionsAreLoggedWithTheirOwner(t *testing.T) {
 		}
 		id := fmt.Sprint("request-", i)
 		a := n.do(t, c.method, c.path, c.body, append(root, wire.HeaderRequestID, id)...)
-		n.do(t, "GET", "/livez", "") // the connection serves this after the line is written
+		n.do(t, "GET", "/livez", "") // the connection serves this request only after the previous one is logged
 		count := 0
 		for _, line := range n.linesWith(t, "request_id="+id) {
 			_, text, _ := strings.Cut(line, " count=")

@@ -13,10 +13,10 @@ import (
 // read. A request passes these methods in this order:
 //
 //	queuedFor        whose share of each queue the request uses
-//	AdmitReserved    the last connections are reserved for operators, and owners who have few (transport.Server)
+//	AdmitReserved    the last connections are reserved for operators, and owners with few open (transport.Server)
 //	enter            a permit of the request's class (transport.Gate)
-//	admitWrite       at the leader: what will decide again when the write is proposed (Guard, package cluster)
-//	reserveMemory    memory for the body; what it becomes is charged later (openAccount)
+//	admitWrite       at the leader: an early run of the checks for proposing a write (Guard, package cluster)
+//	reserveMemory    memory for the body; its decoded form is charged later (openAccount)
 
 // newGates makes a gate for each class but health.
 func newGates(o settings, m *metrics) map[class]*transport.Gate {
@@ -77,19 +77,21 @@ func (x *exchange) admitWrite() error {
 	return err
 }
 
-// freeBytes is what a request may take without reserving it, besides as much as its body. So ordinary requests never
-// wait for large ones. The gates and the memory for bodies bound the sum.
+// A request may allocate freeBytes plus the size of its body without a reservation, so that ordinary requests never
+// wait for large ones. The total is bounded by the gates and by the memory limit for bodies.
 const freeBytes = 32 << 10
 
-// openAccount returns a context with the request's accounts. Admin routes have none, because they never wait (H9), and
-// an import has one for each line.
+// openAccount returns a context with the request's memory accounts. Admin routes get no account, because they must
+// never wait (H9). An import gets none here, because it opens an account for each line.
 func (x *exchange) openAccount(ctx context.Context, owner fair.Owner) context.Context {
 	if x.route.Class == classAdmin || x.route.Kind == byStream {
 		return ctx
 	}
 	x.account = x.s.accounts.Open(owner)
 	x.account.Credit(freeBytes)
-	if !x.route.Body.File { // an upload writes between its reads, and has reserved memory for its documents
+	if !x.route.Body.File {
+		// Uploads get no account for rows. They write between their reads, and have reserved memory for their
+		// documents.
 		x.rows = x.s.rowPool.Open(owner)
 		ctx = budget.WithRows(ctx, &x.rows)
 	}

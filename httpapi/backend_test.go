@@ -33,7 +33,7 @@ type backend struct {
 
 	// level, if not 0, is the format level that the node reports. The state machine stays at the newest.
 	level uint32
-	// onRequireLevel answers for all shards; nil: they are new.
+	// onRequireLevel supplies the result of RequireLevel. If it is nil, all shards have the newest format level.
 	onRequireLevel func() error
 
 	// onPropose runs before a proposal; its error becomes the proposal's.

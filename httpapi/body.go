@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The limits of the lists in bodies, at which decoding stops.
+// The maximum lengths of the lists in request bodies. Decoding stops at a list that is too long.
 var (
 	writeLists = []jsonbody.Limit{
 		{Name: "operations", Max: snippet.MaxBatch},

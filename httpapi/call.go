@@ -41,12 +41,12 @@ type call struct {
 	condition  *command.Condition
 	key        string // Idempotency-Key
 	body       []byte
-	// account is charged for what the body becomes, and rows for what the request reads.
+	// account is charged for what is decoded and built from the body. rows is charged for what the request reads.
 	account budget.Account
 	rows    budget.Rows
-	// leave gives back the permit of the request's class early. It may be called again.
+	// leave releases the request's permit early. Further calls do nothing.
 	leave func()
-	// activity is what the operator will see of the request.
+	// activity records the request for the audit log, the log of slow requests and snipctl top.
 	activity activity.Request
 	// oldModelWarning caches what waitingVectorCounts has found out; nil before its first call.
 	oldModelWarning *string

@@ -214,7 +214,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.account.Release() // an export may go on for hours, and its filter takes less once it is parsed
+	// Release the charge for parsing the filter. The parsed filter is smaller, and an export may run for hours.
+	c.account.Release()
 	after, err := c.exportStart(q.Owner)
 	if err != nil {
 		return nil, err
@@ -239,7 +240,7 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	w.pieceTimeout = c.s.opts.ImportIdle
 	q.Order, q.Limit = snippet.ByID, exportPage
 	for {
-		c.rows.Release() // of the previous page
+		c.rows.Release() // the previous page is no longer needed
 		page, err := query.Documents(c.ctx(), v, coll, q)
 		if err != nil {
 			return nil, err
@@ -262,8 +263,8 @@ func exportDocuments(c *call, v View) (*reply, error) {
 	}
 }
 
-// exportLine writes a document as the input that makes it again. It has no updated_at, because importing the document
-// is a change. It has saved_at only on request, because older releases refuse that field.
+// exportLine writes a document in the form that an import takes. The line has no updated_at, because an import sets
+// that time anew. It has saved_at only on request, because older releases refuse that field.
 func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	created := jsonbody.Time(doc.CreatedMs)
 	head := wire.DocumentInput{
@@ -284,7 +285,7 @@ func (w *contentWriter) exportLine(doc *snippet.Document) error {
 	if err := w.list("snippets", doc, true, render); err != nil {
 		return err
 	}
-	// The field is the last, where package exportfile cuts it off.
+	// saved_at must be the last field, because package exportfile cuts it off the end of the line.
 	if saved := savedAt(doc); w.c.query.withSavedAt && saved != nil {
 		w.text(`,"saved_at":`)
 		w.buf = saved.AppendJSON(w.buf)

@@ -172,7 +172,7 @@ func listDocuments(c *call, v View) (*reply, error) {
 			// To get a cursor after this document, list again up to it. That may take several pages, because a page can
 			// end early.
 			for left := i + 1; left > 0; left -= len(page.Documents) {
-				c.rows.Release() // of the page that this one replaces
+				c.rows.Release() // the previous page is no longer needed
 				q.Limit = left
 				page, err = query.Documents(c.ctx(), v, coll, q)
 				if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// rememberFact stores a fact in place of those that it replaces, and responds with similar ones.
+// rememberFact stores a fact, and makes the facts that it replaces former versions. The response lists similar facts.
 func rememberFact(c *call) (_ *reply, err error) {
 	var in wire.RememberInput
 	if err := c.decode(&in, factLists...); err != nil {
@@ -22,7 +22,7 @@ func rememberFact(c *call) (_ *reply, err error) {
 	if _, err := c.write.Build.Metadata(in.Metadata); err != nil {
 		return nil, err
 	}
-	const mapFactor = 64 // package facts decodes it into maps, which take this many times the size of small objects
+	const mapFactor = 64 // package facts decodes metadata into maps, which can be this many times as large as the JSON
 	if err := c.account.Charge(c.ctx(), "metadata", mapFactor*int64(len(in.Metadata))); err != nil {
 		return nil, err
 	}
@@ -70,9 +70,12 @@ func recallFacts(c *call) (_ *reply, err error) {
 		return out, budget.ChargeRows(ctx, encodingBytes(out))
 	}
 	var out *wire.RecallResult
-	if in.Text == "" { // a list keeps the rows of many small reads; as one read, it holds none while it waits
+	if in.Text == "" {
+		// A listing makes many small reads and keeps their rows. Run them as one budget.Read, which releases all the
+		// rows while it waits for memory.
 		out, err = budget.Read(c.ctx(), recall)
-	} else { // starting over would call the models again
+	} else {
+		// A search isn't wrapped in budget.Read, because starting over would call the models again.
 		out, err = recall(c.ctx())
 	}
 	if err != nil {
@@ -112,7 +115,8 @@ func forgetFacts(c *call) (_ *reply, err error) {
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 
-// ownerOfFacts checks the owner of a request's body. Without one, it returns the token's owner, or nil.
+// ownerOfFacts validates and returns the owner in a request's body. If the body names no owner, it returns the token's
+// owner, or nil.
 func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	if given == nil {
 		return renderOwner(c.scope), nil
@@ -122,12 +126,12 @@ func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	return given, err
 }
 
-// failure returns an error of package facts as the request's.
+// failure converts an error of package facts to an API error.
 func (s *factStore) failure(err error) error {
 	if refused, ok := errors.AsType[*facts.Error](err); ok {
 		err = &apierr.Error{Code: refused.Code, Field: refused.Field, Detail: refused.Detail}
 	}
-	if s.applied { // a very long history takes several commands (H1)
+	if s.applied { // a very long history takes several commands, and some have been applied (H1)
 		return &contract.OutcomeUnknownError{Cause: err}
 	}
 	return err

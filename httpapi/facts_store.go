@@ -30,11 +30,11 @@ const (
 type factStore struct {
 	c    *call
 	want contract.Consistency
-	// forWrite is set while the reads decide what is written.
+	// forWrite is set while a write depends on what the store reads, as in Remember and Forget.
 	forWrite bool
 
 	view query.View          // nil until the next read
-	coll *snippet.Collection // of the view; nil if there is none
+	coll *snippet.Collection // the collection in view; nil if it doesn't exist
 	// page has the documents of the last List. A view of several shards can read the snippets of only these.
 	page []snippet.Document
 	// listed is set once List has used the view.
@@ -44,7 +44,7 @@ type factStore struct {
 	unreserved   int64
 	reservations []func()
 
-	commits int  // how many were tried
+	commits int  // the number of calls of Write with commit set
 	applied bool // a command has changed something
 }
 
@@ -98,8 +98,9 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	if err != nil {
 		return nil, err
 	}
-	// Read skew: each shard's view is pinned at another moment, so an earlier List may have seen a link to a document
-	// that this view lacks. A write would replace that link, and so fork the history. It asks a new view first.
+	// Guard against read skew. Each shard's view is pinned at a different moment, so an earlier List may have seen a
+	// link to a document that this view lacks. A write would take the link for dangling and replace it, which forks the
+	// history. So look for the document in a new view first.
 	if s.listed && s.forWrite && s.lacksIDs(q, page) {
 		s.c.rows.Rewind(used)
 		s.closeView()
@@ -115,7 +116,8 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	if !s.c.route.writes() {
 		return out, nil
 	}
-	// A write keeps a history of any size while it waits for locks and for the log, so that counts as its body.
+	// A write holds a history of any size while it waits for locks and for the Raft log. So charge these documents to
+	// the memory for request bodies instead of the pool for rows.
 	s.c.rows.Rewind(used)
 	for ; s.unreserved >= factMemoryStep; s.unreserved -= factMemoryStep {
 		free, err := s.c.s.memory.Reserve(ctx, factMemoryStep)
@@ -127,7 +129,8 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	return out, nil
 }
 
-// lacksIDs reports whether a page lacks a document that the query names. Other owners' namesakes don't count.
+// lacksIDs reports whether a page lacks a document that the query names. Another owner's document with the same id
+// doesn't count as found.
 func (s *factStore) lacksIDs(q facts.Query, page *snippet.ListPage) bool {
 	hasNamesakes := s.coll.IDsPerOwner && q.Owner == nil && s.c.scope.IsZero()
 	found := 0
@@ -230,7 +233,7 @@ func (s *factStore) locate(ctx context.Context, doc *wire.Document) (*snippet.Do
 func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
 		stored, err := s.locate(ctx, doc)
-		// An earlier view may have listed the document, and its metadata says nothing about another revision's text.
+		// doc may come from an earlier view. A write must not combine its metadata with the text of another revision.
 		if err == nil && s.forWrite && (stored == nil || stored.Revision != doc.Revision) {
 			err = facts.ErrConflict
 		}
@@ -254,7 +257,7 @@ func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.S
 }
 
 func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.SearchResult, error) {
-	s.closeView() // the next one must have the documents of the hits
+	s.closeView() // a new view is needed to read the documents that the search finds
 	q, err := query.NewSearch(&in)
 	if err != nil {
 		return nil, err
@@ -277,13 +280,14 @@ func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.Sear
 
 func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool) (facts.Written, error) {
 	s.closeView()
-	s.c.rows.Release() // the holder of a lock that this write needs may be waiting for them
+	s.c.rows.Release() // the holder of a lock that this write needs may be waiting for this memory
 	o := s.c.write
 	o.Idempotency = nil
 	if commit {
 		defer s.close() // the attempt is over
-		// A refusal is stored under its key too, so each attempt has its own. A retry of the request replays the
-		// refusals, and then the commit that was applied, whatever operations it would send now.
+		// A refusal is stored under its idempotency key too, so each attempt needs its own key. A retry of the request
+		// goes through the same keys. It gets the stored refusals and then the result of the applied commit, whatever
+		// operations it sends.
 		o.Idempotency = s.c.idempotency()
 		if o.Idempotency != nil && s.commits > 0 {
 			o.Idempotency.Key += fmt.Sprint(" ", s.commits)
@@ -293,7 +297,9 @@ func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool
 	result, err := s.propose(ctx, ops)
 	if err != nil {
 		if contract.Outcome(err) == contract.OutcomeNotApplied {
-			o.Begun = s.applied // so a read that fails in the next attempt is not_applied too
+			// This command changed nothing. If no earlier command did, a failed read in the next attempt is still
+			// reported as not_applied.
+			o.Begun = s.applied
 		}
 		return facts.Written{Replayed: o.Replayed}, facts.WriteError(apierr.Translate(err).Code, err)
 	}
@@ -311,7 +317,8 @@ func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool
 	return written, nil
 }
 
-// propose sends one command. A single put is no batch, so that it may be larger than one.
+// propose sends the operations as one command. A single put isn't wrapped in a batch, because a put may be larger than
+// a batch.
 func (s *factStore) propose(ctx context.Context, ops []wire.Operation) (*command.Result, error) {
 	o := s.c.write
 	o.Build = o.NewBuilder(ctx)

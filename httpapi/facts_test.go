@@ -42,7 +42,7 @@ func (n *node) putLinked(t *testing.T, from, to int, text string, successor func
 	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[`+strings.Join(ops, ",")+`]}`)
 }
 
-// A late retry would otherwise restore an outdated fact, or delete one that was remembered again.
+// If a late retry were applied again, it would restore an outdated fact, or delete a fact that was remembered anew.
 func TestARetryOfAFactIsAppliedOnce(t *testing.T) {
 	n := startNode(t, nil)
 	first := n.remember(t, `{"text":"A"}`, wire.HeaderIdempotencyKey, "a")

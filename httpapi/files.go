@@ -97,8 +97,8 @@ func (c *call) file() (write.File, error) {
 	return f, err
 }
 
-// fileOwner returns the owner of an upload, or nil. No error has force_owner as its field, because clients take such
-// an error for an older node's, and upload without the parameter.
+// fileOwner returns the owner of an upload, or nil. Its errors must not name force_owner as their field. Clients would
+// conclude that the node is too old for that parameter, and repeat the upload without it.
 func (c *call) fileOwner() (*wire.Owner, error) {
 	owner, err := c.owner()
 	switch {
@@ -129,7 +129,7 @@ func (c *call) fileMetadata() (fields map[string]json.RawMessage, _ error) {
 	return fields, nil
 }
 
-// fileExpiry returns when all documents of an upload expire, or nil. It takes the same times as a put.
+// fileExpiry returns when all documents of an upload expire, or nil. It accepts the same values as a put's expires_at.
 func (c *call) fileExpiry() (*wire.Time, error) {
 	if !c.params.Has(wire.ParamExpiresAt) {
 		return nil, nil

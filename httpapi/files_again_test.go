@@ -173,7 +173,8 @@ func TestOneOwnersQuotaDoesNotKeepOutRowsThatNameNoOwner(t *testing.T) {
 	}
 }
 
-// The continuation that the first request has created and deleted again doesn't make the outcome of a replay unknown.
+// The first request creates a continuation document and deletes it again. A replay of that request must still have a
+// known outcome.
 //
 //test:long
 func TestAReplayOfARefusedLongTextIsRefusedToo(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 const (
 	asGuest     = "&owner_type=user&owner_id=guest"
 	forcedGuest = asGuest + "&force_owner=true"
-	// overruled is a part of the note about a file that has named another owner than the request.
+	// overruled is part of the note that an upload returns if the file names a different owner than the request.
 	overruled = "because the file names their owner"
 )
 
@@ -152,7 +152,7 @@ func TestAForcedUploadCountsForTheCallersQuota(t *testing.T) {
 	}
 	n.wantOwnersAndIDs(t, "ann/a guest/a guest/b")
 
-	// At the full quota, new rows take the place of only the caller's stale rows.
+	// When the quota is full, only the caller's own stale rows are deleted to make room for new rows.
 	n.upload(t, file+forcedGuest, ownedRows("ann/d bob/e"))
 	n.wantOwnersAndIDs(t, "ann/a guest/d guest/e")
 }

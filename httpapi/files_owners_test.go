@@ -135,7 +135,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 	}
 }
 
-// The files of bob and eve have the name of the one for several owners, whose rows name bob too.
+// Bob and Eve each upload their own f.jsonl. A third f.jsonl has rows for several owners, including Bob. Syncing the
+// third file must leave the first two alone.
 //
 //test:long
 func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
@@ -179,7 +180,8 @@ func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 	}
 }
 
-// Without the mark, only a batch for several owners shows that rows aren't from their owner's own file.
+// An upload without sync doesn't mark its rows. A later sync can tell them from an owner's own file of the same name
+// only if they were written in a batch for several owners.
 //
 //test:long
 func TestSyncAfterAnUploadWithoutSync(t *testing.T) {

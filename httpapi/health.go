@@ -33,7 +33,8 @@ const maxReadyWait = time.Second
 // readyParams make /readyz wait as a read would.
 var readyParams = []string{wire.ParamConsistency, wire.ParamMinIndex, wire.ParamMaxStaleness}
 
-// getReady reports whether the node can serve. With readyParams, its time shows a client how far behind the node is.
+// getReady reports whether the node can serve. With readyParams it waits as a read would, so the response time shows a
+// client how far behind the node is.
 func getReady(c *call) (*reply, error) {
 	want, err := c.consistency()
 	if err != nil {

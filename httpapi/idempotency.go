@@ -64,7 +64,8 @@ func (c *call) requestHash() []byte {
 	query.Del(wire.ParamTimeout) // these don't change what is written
 	query.Del(wire.ParamRedirect)
 	query.Del(wire.ParamWait)
-	// Clients leave force_owner out for older nodes, so a retry may differ in it. An upload adds it where it matters.
+	// Clients omit force_owner for older nodes, so a retry may lack it. If the parameter affects an upload's result,
+	// upload.stepKey in package write adds it to the hash.
 	query.Del(wire.ParamForceOwner)
 	h := sha256.New()
 	for _, part := range []string{

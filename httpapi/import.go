@@ -45,10 +45,10 @@ type importLine struct {
 	in     wire.DocumentInput
 	// account has the line's memory, from its first byte until it has its result.
 	account *budget.Account
-	// proposal is the line's command, and wrong the error from decoding the line or building that.
+	// proposal is the line's command. wrong is the error, if any, from decoding the line or building the command.
 	proposal *write.Proposal
 	wrong    error
-	// linked is closed when before is set.
+	// linked is closed once linkToPrevious has set the field before.
 	linked chan struct{}
 	// key identifies the line's document.
 	key snippet.Key
@@ -217,8 +217,8 @@ func (im *importRun) run() error {
 // stopped says whether no more lines are started.
 func (im *importRun) stopped() bool { return im.reading.Err() != nil }
 
-// start waits for room in the window, queues a line, and starts a goroutine that applies it. It returns false if the
-// import has ended instead, and the caller keeps the account then.
+// start waits for room in the window, queues a line, and starts a goroutine that applies the line and releases its
+// account. If the import ends first, start returns false, and the caller must release the account.
 func (im *importRun) start(ctx, waits context.Context, number int, text []byte, account *budget.Account) bool {
 	line := &importLine{
 		account: account,
@@ -240,7 +240,8 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		defer im.memory.Release(line.size)
 		defer close(line.done)
 		defer account.Release()
-		// Lines are built concurrently, but linked in their order, which keeps the order of lines with the same key.
+		// Lines are built concurrently, but linked in input order, so that lines with the same key are applied in
+		// order.
 		line.wrong = im.safely(func() error { return im.build(waits, line, text) })
 		if ahead != nil {
 			<-ahead.linked
@@ -251,12 +252,14 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 	return true
 }
 
-// limitedWindows is how many windows of imports with a rate limit would make up the node's memory.
+// The window of a rate-limited import is about 1/limitedWindows of the node's memory, or less.
 const limitedWindows = 512
 
-// windowShare returns how many bytes of the window a line of that length takes. A very long line has it to itself.
+// windowShare returns how many bytes of the window a line of the given length takes. A very long line takes the whole
+// window.
 //
-// The window of a limited import is smaller, because its lines may hold their memory for minutes.
+// The lines of a rate-limited import may hold their memory for minutes. They take a larger share, which in effect
+// shrinks the window.
 func (im *importRun) windowShare(length int) int64 {
 	o := &im.x.s.opts
 	share := int64(length)
@@ -267,16 +270,18 @@ func (im *importRun) windowShare(length int) int64 {
 	return min(share, o.ImportWindowBytes)
 }
 
-// limited reports whether the import has reached a rate limit, or has one that allows less than a window a second. With
-// so low a limit, the first refusal would come too late: the reader can fill the window before the leader has answered.
+// limited reports whether the import has hit a rate limit, or is subject to a limit below ImportWindow lines per
+// second. Such a low limit counts from the start, because the reader could fill the whole window before the leader's
+// first refusal arrives.
 func (im *importRun) limited() bool {
 	s := im.x.s
 	rate := transport.LowestRate(s.backend.Limits(), im.x.origin(1))
 	return im.permit.isThrottled() || rate < float64(s.opts.ImportWindow)
 }
 
-// build decodes a line and makes its command, as PUT does. These are the line's last charges. They must come before it
-// is linked, because after that a later line may take the overdraft and wait for this one.
+// build decodes a line and makes its command, as PUT does. It makes the last charges to the line's account, and must
+// run before the line is linked. After that, a later line may take the overdraft and wait for this line, so a further
+// charge could deadlock.
 func (im *importRun) build(waits context.Context, line *importLine, text []byte) error {
 	ctx := budget.With(waits, line.account)
 	line.account.Credit(int64(len(text)) + lineBytes/2) // readLine has charged for an ordinary document
@@ -447,14 +452,14 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 	attempts := write.Retry(waits, whileBusy, func() (*command.Result, error) {
 		var result *command.Result
 		err := transport.WaitTurn(waits, im.turn, func() (err error) {
-			// Acquire takes a free permit even if waits has ended.
+			// Check the context first, because Acquire takes a free permit even if its context has ended.
 			if waits.Err() != nil || s.imported.Acquire(waits, fair.OwnerOf(ctx), 1) != nil {
 				return transport.ErrGaveUp
 			}
 			result, err = im.propose(ctx, line.proposal)
 			if transport.OverRate(err) > 0 {
 				line.account.Park()
-				_ = im.permit.throttle() // an import that has begun goes on with its permit of class bulk
+				_ = im.permit.throttle() // on failure, the import continues with its bulk permit
 			}
 			return err
 		})
@@ -466,7 +471,7 @@ func (im *importRun) submit(ctx, waits context.Context, line *importLine) (*comm
 	return attempts.Result, attempts.Err
 }
 
-// propose is one attempt. It gives back the line's permit in service.imported.
+// propose submits a line's command once, and then releases the line's permit in service.imported.
 func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.Result, error) {
 	defer im.x.s.imported.Release(fair.OwnerOf(ctx), 1)
 	ctx, cancel := context.WithTimeout(ctx, im.x.timeout)
@@ -478,7 +483,8 @@ func (im *importRun) propose(ctx context.Context, p *write.Proposal) (*command.R
 // stopped, or else the error of the read. Blank lines are skipped, but have a number.
 func (im *importRun) read(ctx, waits context.Context, body *bufio.Reader) error {
 	for number := 1; ; number++ {
-		// Under a rate limit, a line that is read ahead of a full window would hold its memory for long too.
+		// Under a rate limit, don't read the next line while the window is full. The line would hold memory for a long
+		// time.
 		if im.limited() {
 			im.awaitWindow()
 		}
@@ -542,7 +548,8 @@ func (im *importRun) readLine(body *bufio.Reader, account *budget.Account) ([]by
 			return line, readErr
 		}
 		if account.Overdrawn() && deadline == nil {
-			// All other large requests now wait for this client, so it gets no more time than for any other body.
+			// This line holds the overdraft, so all other large requests wait for this client. The rest of the line
+			// must therefore arrive within the timeout of an ordinary request.
 			deadline = time.AfterFunc(im.x.s.opts.MaxTimeout, im.endSlowLine)
 			defer deadline.Stop()
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 )
 
-// importPermit is the permit of one import. An import that reaches a rate limit may take hours, so it trades its permit
-// of class bulk for one of service.throttled, and keeps that to its end.
+// importPermit is the concurrency permit of one import. An import starts with a permit of class bulk. If it hits a rate
+// limit, it may run for hours, so it trades that permit for one from service.throttled, which it keeps until it ends.
 type importPermit struct {
 	x *exchange
 
@@ -16,7 +16,8 @@ type importPermit struct {
 	throttled bool
 }
 
-// throttle trades the permit, unless it has done so before. After an error, it is still of class bulk.
+// throttle trades the bulk permit for a throttled permit, unless it has already done so. After an error, the import
+// still holds its bulk permit.
 func (p *importPermit) throttle() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -35,8 +36,9 @@ func (p *importPermit) throttle() error {
 	return nil
 }
 
-// owner returns whose share the permit counts against. Each collection has its own, so that one rate limit can't take
-// the reserve. That doesn't apply to an owner's token, which could take all of it by creating collections.
+// owner returns whose fair share the throttled permit counts against. A caller has a separate share for each
+// collection, so that the imports into one rate-limited collection can't use up the reserved permits. A token for one
+// owner has a single share, because it could otherwise take all reserved permits by creating collections.
 func (p *importPermit) owner() fair.Owner {
 	owner := fair.OwnerOf(p.x.ctx())
 	if p.x.scope.IsZero() {

@@ -21,7 +21,7 @@ func TestImportsThatWaitForARateLimitHavePermitsOfTheirOwn(t *testing.T) {
 	limit := func() {
 		n.want(t, 200, nil, "PUT", "/v1/cluster/limits",
 			`{"rate_limits":[{"scope":"collection","name":"*","writes_per_second":0.001,"burst":1}]}`)
-		n.want(t, 201, nil, "POST", "/v1/collections/c/docs", `{}`) // takes the burst
+		n.want(t, 201, nil, "POST", "/v1/collections/c/docs", `{}`) // uses up the rate limit's burst
 	}
 	lift := func() { n.want(t, 200, nil, "PUT", "/v1/cluster/limits", `{"rate_limits":[]}`) }
 	imports := make([]*io.PipeWriter, 16)

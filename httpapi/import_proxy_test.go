@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// importPeer is how a client or proxy begins an import.
+// importPeer has the HTTP version and the headers with which a client or a proxy sends an import.
 type importPeer struct{ version, header string }
 
 var defaultNginx = importPeer{version: "1.0"}

@@ -17,8 +17,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// minImportReadAhead is client.DefaultImportBytes. The Go client gives up an import that shows no progress, so
-// even a small node must read such a request to its end, which releases the response.
+// minImportReadAhead equals client.DefaultImportBytes, the size of the Go client's import requests. That client gives
+// up if it sees no results, and results may be held back until the whole body has been read. So even a small node must
+// read this far ahead.
 const minImportReadAhead = 4 << 20
 
 // errStalled ends an import whose client sends lines without reading their results.
@@ -40,7 +41,8 @@ type importResponseWriter struct {
 	err error
 }
 
-// holdResponse prepares the response without sending any of it, and returns the body, whose reading releases it.
+// holdResponse prepares the response without sending any of it, and returns the request's body. The response begins
+// when that body has been read, or earlier as transport.Hold describes.
 func (im *importRun) holdResponse() *transport.HeldBody {
 	x := im.x
 	o := &x.s.opts
@@ -51,7 +53,8 @@ func (im *importRun) holdResponse() *transport.HeldBody {
 		c:       &x.call,
 		stalled: func() { im.end(errStalled) },
 		due:     due.Done(),
-		// If the proxy now stops sending, the last line must say so before the proxy's own timeout.
+		// A proxy may stop sending once the response begins. Detect that stall early, so that the last line of the
+		// response can report it before the proxy times out.
 		overflowed: func() { im.body.ShortenIdle(o.ImportStall) },
 	}
 	readAhead := max(o.ImportWindowBytes, minImportReadAhead)

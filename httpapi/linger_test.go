@@ -24,7 +24,8 @@ func (n *node) sendAllThenRead(t *testing.T, method, path, contentType string, s
 	conn := n.startRequest(t, method, path, contentType, length)
 	piece := bytes.Repeat([]byte(" "), 64<<10)
 	for sent := 0; sent < size; sent += len(piece) {
-		// Bytes beyond the Content-Length would stay unread, and make the server's close a reset.
+		// The server wouldn't read bytes beyond the Content-Length, and closing with unread bytes resets the
+		// connection.
 		piece = piece[:min(len(piece), size-sent)]
 		var err error
 		if chunked {

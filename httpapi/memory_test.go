@@ -55,8 +55,8 @@ func inside(format string, values []costlyBody) (bodies []costlyBody) {
 	return bodies
 }
 
-// costlyBodies returns the most expensive bodies of each route. Of the routes that share a kind of value, one gets all
-// of its forms, and the others get the first.
+// costlyBodies returns the most expensive bodies of each route. If several routes take the same kind of value, one
+// route is tested with all forms of that value, and the others only with the first form.
 func costlyBodies() map[string][]costlyBody {
 	const c, q = " /v1/collections/:collection", " /collections/:collection"
 	all := slices.Concat[[]costlyBody]
@@ -203,8 +203,8 @@ func peakHeap(work func()) int64 {
 	}
 }
 
-// sendTogether sends a request from several clients at once. A server's error fails the test, so each request must get
-// its turn.
+// sendTogether sends a request from several clients at once. A 5xx response fails the test, so the node must queue the
+// requests instead of refusing them.
 func (n *node) sendTogether(t *testing.T, clients int, r *route, path, body string) {
 	var all sync.WaitGroup
 	for range clients {
@@ -237,7 +237,7 @@ func TestNoBodyTakesANodePastItsMemory(t *testing.T) {
 	const (
 		limit     = 16 << 20
 		bodyBytes = limit / 64
-		// The live heap includes the garbage that is made during a collection, which depends on the scheduler.
+		// The live heap includes garbage allocated during a GC cycle, and that amount depends on the scheduler.
 		most = 3 * limit
 	)
 	n := startNode(t, func(o *settings) {
@@ -271,7 +271,7 @@ func TestNoBodyTakesANodePastItsMemory(t *testing.T) {
 	}
 }
 
-// The last item of each list would be another error if it were decoded.
+// The last item of each list is invalid, so decoding it would give a different error.
 func TestDecodingStopsAtTheLimitOfAList(t *testing.T) {
 	n := startNode(t, nil)
 	objects := "[" + strings.Repeat("{},", 19_999) + "7]"

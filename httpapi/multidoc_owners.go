@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A multi-get that names no owner returns the documents of all owners. With ids per owner, each id then stands for any
-// number of documents, which are found by a listing. So are those of a multi-get that names several owners.
+// A multi-get that names no owner returns the documents of all owners. With ids per owner, each id may then match any
+// number of documents, so they are found by a listing. A multi-get that names several owners uses a listing too.
 
 // idsPlace is a position in the response to a multi-get.
 type idsPlace struct {
@@ -78,7 +78,7 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	}
 	var page *snippet.ListPage
 	for ; ; count = (count + 3) / 4 {
-		w.c.rows.Release() // of the page that this one replaces
+		w.c.rows.Release() // the previous page is no longer needed
 		var err error
 		page, err = query.Documents(w.c.ctx(), w.view, w.coll, snippet.ListQuery{
 			IDs:    slices.Sorted(slices.Values(ids[from.next : from.next+count])),

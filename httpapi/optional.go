@@ -14,7 +14,8 @@ import (
 // Backend, Admin, Embedders and Reranker are released, so they can't get more methods. New looks up the newer methods
 // once, and uses a default for each group of methods that is missing. A real node needs only the Reranker's default.
 
-// optional returns v if it implements the interface I, and otherwise the fallback.
+// optional returns v if it implements the interface I, and otherwise the fallback. Always write I explicitly. Go would
+// infer the fallback's concrete type, so the result would always be the fallback.
 func optional[I any](v any, fallback I) I {
 	if found, ok := v.(I); ok {
 		return found
@@ -80,8 +81,8 @@ func (d nodeDefaults) Report(context.Context, string, string) (*wire.Report, err
 	return &wire.Report{Node: d.backend.NodeID(), Observations: []wire.Observation{}}, nil
 }
 
-// fullEmbedders are Embedders with all optional methods that have a default. modelChecker and write.Comparer have
-// none: their callers skip a whole step without them.
+// fullEmbedders are Embedders with all optional methods that have a default. modelChecker and write.Comparer have no
+// default, because their callers skip a whole step if these methods are missing.
 type fullEmbedders interface {
 	query.Embedders
 	write.Embedders

@@ -5,7 +5,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 )
 
-// A real node's embedders have all optional methods. Only a test of this package may import them.
+// A real node's embedders have all optional methods. The assertion is in a test file because package httpapi itself
+// must not import cluster/embedder.
 var _ interface {
 	fullEmbedders
 	modelChecker

@@ -39,7 +39,8 @@ const (
 type Options struct {
 	// Logger gets the few lines that the server logs; nil discards them.
 	Logger *slog.Logger
-	// SlowRequest is the time above which a request is logged. The default is a second; negative: none is.
+	// SlowRequest is the duration above which a request is logged as slow. The default is one second. A negative value
+	// turns that logging off.
 	SlowRequest time.Duration
 	// Registerer registers the metrics; may be nil.
 	Registerer prometheus.Registerer
@@ -75,10 +76,12 @@ type Options struct {
 	BodyMemory int64
 	// MemoryLimit is how many bytes the process may use. It bounds a single request. Default 4 GiB.
 	MemoryLimit int64
-	// RequestMemory bounds what ordinary requests decode together, and also what they read. Reads for other shards get
-	// half as much. Default: an eighth of MemoryLimit.
+	// RequestMemory bounds the total bytes that ordinary requests decode. A separate limit of the same size bounds the
+	// rows that they read, and a limit of half that size bounds reads for other shards. Default: an eighth of
+	// MemoryLimit.
 	RequestMemory int64
-	// HasMemory reports whether the process can grow by so many bytes now. Only large requests ask. nil: it can.
+	// HasMemory reports whether the process can allocate that many more bytes now. It is called only for large
+	// requests. If it is nil, the memory is assumed to be available.
 	HasMemory func(bytes int64) bool
 
 	// MaxFiles is how many files the process may open. Client connections take at most half of them, because the
@@ -122,7 +125,8 @@ type settings struct {
 	// ImportWindow lines at a time, so that they leave room for other writes.
 	ImportWindow      int
 	ImportWindowBytes int64
-	// ImportHold is how long a client waits for the response to an import that it hasn't ended: see transport.Hold.
+	// ImportHold is how long the node waits for more of an import's body before it begins the response. See
+	// transport.Hold.
 	ImportHold time.Duration
 	// ImportIdle ends an import whose client sends nothing for that long.
 	ImportIdle time.Duration

@@ -90,7 +90,8 @@ func TestUnclearOwnersAreRefused(t *testing.T) {
 	}
 }
 
-// A program that followed such advice would show everybody's documents to a user without teams.
+// A request without owners returns everybody's documents. So a program that dropped the empty list of a user's teams
+// would show that user all documents.
 func TestErrorsNeverAdviseToDropAnEmptyListOfOwners(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{}`)

@@ -24,7 +24,8 @@ type modelChecker interface {
 	VectorsDiffer(ctx context.Context, view snippet.Reader, c *snippet.Collection) (bool, error)
 }
 
-// reembedCollection replaces all vectors of a collection by new ones of its embedder, or steers such a change.
+// reembedCollection replaces all vectors of a collection with new vectors from its embedder, or cancels or confirms
+// such a change.
 func reembedCollection(c *call) (*reply, error) {
 	var in wire.ReembedInput
 	if err := c.decode(&in); err != nil {
@@ -65,10 +66,11 @@ func reembedCollection(c *call) (*reply, error) {
 	return rep, err
 }
 
-// steerChange proposes the step that a field of the request asks for.
+// steerChange proposes to cancel or confirm a model change. field is the name of the request's field, for errors.
 func (c *call) steerChange(field string, step command.ModelChange_Step) (*reply, error) {
 	rep, err := c.proposeStep(&command.ModelChange{Step: step})
-	if errors.Is(err, command.ErrLevel) { // clients would retry that, although no change can have begun
+	if errors.Is(err, command.ErrLevel) {
+		// Clients would retry ErrLevel. That is pointless, because no change can have begun at this format level.
 		return nil, &contract.NotAppliedError{Cause: apierr.New(wire.CodeInvalidField, field,
 			"there is no change to %s: until the upgrade is finished, reembed drops the old vectors first. "+
 				`While it still waits for the new model, setting the embedder to "" keeps them`, field)}
@@ -120,9 +122,9 @@ func (c *call) proposeStep(step *command.ModelChange) (*reply, error) {
 	return c.proposeRebuild(m)
 }
 
-// planChange tries the new model, and returns the step that begins or continues a change with two generations of
-// vectors. The step is nil if the old vectors are to be dropped first, or there are none to keep. dropping is the
-// command for that case, and gets the new model's dimension.
+// planChange tries the new model, and returns the step that begins or continues a change during which the old vectors
+// keep serving. It returns nil if the old vectors are to be dropped first, or if there are none to keep. The caller
+// then proposes dropping instead, in which planChange sets the new model's dimension.
 func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection) (*command.ModelChange, error) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
@@ -133,7 +135,8 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 	if err != nil || coll == nil { // the state machine refuses a missing collection
 		return nil, err
 	}
-	// The old model is looked for afresh, whatever an earlier reembed has found. That takes this shard's own counts.
+	// Look for the old model again, even if an earlier reembed found it gone. WithStandIn needs this shard's own
+	// counts, so it must come before withShardTotals.
 	old := *coll
 	old.Next.OldModelGone = false
 	served := query.WithStandIn(c.ctx(), c.s.embedders, &old)
@@ -179,8 +182,8 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 		}
 		return resume, nil
 	}
-	// The usual reason to embed again with the same embedder is that its model has changed, so that is assumed if it
-	// can't be compared now.
+	// If the comparison has failed and the embedder's name stays the same, assume that the old model is gone. A changed
+	// model is the usual reason to embed again with the same embedder.
 	assumed := err != nil && name == served.Embedder
 	begin.OldModelGone = differ || assumed
 	if assumed {
@@ -190,8 +193,9 @@ func (c *call) planChange(in *wire.ReembedInput, dropping *command.PutCollection
 	return begin, nil
 }
 
-// mayResume reports whether a repeated reembed keeps the new vectors. In doubt it does, because they may have cost
-// hours, and a busy model is the usual reason for the doubt.
+// mayResume reports whether a repeated reembed keeps the new vectors made so far. It keeps them if the model still
+// makes the same vectors. It also keeps them if that check fails, because they may have cost hours, and the usual cause
+// of the failure is a busy model.
 func (c *call) mayResume(ctx context.Context, coll *snippet.Collection) bool {
 	const startOver = "To start over, first run: snipctl collection reembed --cancel"
 	same, err := c.s.checker.CanResume(ctx, coll)
@@ -216,8 +220,8 @@ func (c *call) prependWarning(warning string) {
 	header.Set(wire.HeaderWarning, warning)
 }
 
-// checkNewModel refuses to give up vectors for a model that makes none. It only warns if there are none to lose, or if
-// the model may work later.
+// checkNewModel returns an error if the new model can't make a vector, so that the collection keeps its vectors. It
+// only warns if the collection has no vectors, the failure may be temporary, or the change has already begun.
 func (c *call) checkNewModel(ctx context.Context, coll *snippet.Collection, name string, keepsServing bool) error {
 	transient, err := c.s.checker.CheckWorks(ctx, name)
 	if err == nil {
@@ -227,7 +231,7 @@ func (c *call) checkNewModel(ctx context.Context, coll *snippet.Collection, name
 	// An earlier attempt of this request may have been applied.
 	begun := (coll.StaleBelow > 0 || coll.Changing()) && coll.LatestEmbedder() == name
 	if coll.Embedded > 0 && !transient && !begun {
-		// Not embedder_failed, which clients retry.
+		// The code isn't embedder_failed, because clients would retry that error.
 		return apierr.New(wire.CodeInvalidField, "embedder", "the collection is unchanged, because %s", cause)
 	}
 	meanwhile := `searches use only words. To give up and keep the vectors, first set the embedder to ""`
@@ -238,13 +242,13 @@ func (c *call) checkNewModel(ctx context.Context, coll *snippet.Collection, name
 	return nil
 }
 
-// renderChange describes a collection whose model is changing. progress is what the embedders know.
+// renderChange adds the state of a collection's model change to progress, which comes from Embedders.Progress.
 func (s *service) renderChange(c *snippet.Collection, progress *wire.Embedding) {
 	next := &c.Next
 	change := &wire.ModelChange{From: c.Embedder, Embedded: next.Embedded, Refused: next.Refused}
 	progress.Change = change
-	// Programs wait until only the texts that a model refuses are pending. That must not happen before the switch, so
-	// the switch counts as one.
+	// Programs wait until Pending is no more than Refused. They must not stop before the switch to the new model, so
+	// the switch counts as one pending snippet, and Refused is 0.
 	progress.Pending = max(min(c.Snippets-next.Embedded+1, c.Snippets), 1)
 	progress.Refused = 0
 	// The estimate comes from the state, so that it is the same on every node, and covers all shards.
@@ -265,8 +269,9 @@ func (s *service) renderChange(c *snippet.Collection, progress *wire.Embedding) 
 	}
 }
 
-// waitingVectorCounts reports whether a snippet that has only the new model's vector is shown as embedded, and warns if
-// so. Clients wait for many documents by polling that field, so it follows the same rule as wait=embedded.
+// waitingVectorCounts reports whether a snippet that has only the new model's vector is shown as embedded. That is the
+// case if the old model is unavailable during a change, and the response then gets a warning. wait=embedded has the
+// same rule, and the two must agree because clients wait for many documents by polling the field embedded.
 func (c *call) waitingVectorCounts() bool {
 	if c.oldModelWarning == nil {
 		c.oldModelWarning = new(c.s.writer.OldModelWarning(c.ctx(), c.collection))

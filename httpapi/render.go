@@ -23,7 +23,7 @@ var appliedStatus = map[command.Outcome]int{
 	command.Outcome_DONE:    http.StatusOK,
 }
 
-// optionalTime returns a stored time for which 0 means never, or nil.
+// optionalTime converts a stored time in Unix milliseconds. It returns nil for 0, which means never.
 func optionalTime(ms int64) *wire.Time {
 	if ms == 0 {
 		return nil

@@ -46,7 +46,7 @@ func (x *exchange) respond(rep *reply) {
 		content = encoded
 		contentType = wire.TypeJSON
 	}
-	x.rows.Rewind(int64(len(content))) // a slow client holds only its response
+	x.rows.Rewind(int64(len(content))) // only the encoded response stays charged while the client reads it
 	x.send(rep.status, contentType, content)
 }
 

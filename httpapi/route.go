@@ -23,7 +23,7 @@ type route struct {
 	Serve func(c *call) (*reply, error)
 	// Stream is Serve for byStream: it reads the body itself.
 	Stream func(x *exchange) (*reply, error)
-	// Poll is Serve for a read that may wait. It takes a permit of its class itself, and only while it reads.
+	// Poll replaces Serve for a long-polling read. It acquires its own permit, and doesn't hold it while waiting.
 	Poll func(x *exchange) (*reply, error)
 	// Read is the same for reads of one state, which has the consistency that the client asked for.
 	Read func(c *call, v View) (*reply, error)

@@ -7,12 +7,13 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
-// MeterPeerReads returns the function that bounds the memory of the reads which a node serves for other shards. It
-// calls read with a snippet.Meter, again if that had to wait, and keeps the memory until ctx ends. The options are
-// those of the node's Server, of which only Registerer and those about memory matter.
+// MeterPeerReads returns a function that bounds the memory of the reads which a node serves for other shards. The
+// function calls read with a snippet.Meter in its context. If memory is short, it waits and calls read again. The
+// memory stays reserved until ctx ends. Pass the options of the node's Server; only Registerer, MaxTimeout and the
+// memory options are used.
 //
-// These reads have a pool of their own. With that of the node's clients, two nodes could each hold the memory for which
-// the other's read waits.
+// These reads have their own pool. If they shared the pool of the node's clients, two nodes could deadlock, each
+// holding the memory that the other's read waits for.
 func MeterPeerReads(o Options) func(ctx context.Context, read func(context.Context) error) error {
 	s := newSettings(o)
 	return budget.NewRowPool(budget.RowOptions{

@@ -35,7 +35,8 @@ type service struct {
 	sites     *transport.Sites
 	gates     map[class]*transport.Gate
 	memory    *transport.Memory
-	// accounts has the memory for what the bodies become, and rowPool that for the rows which requests read.
+	// accounts is the memory pool for what is decoded and built from bodies. rowPool is for the rows that requests
+	// read.
 	accounts *budget.Pool
 	rowPool  *budget.RowPool
 	tries    *transport.RateLimits // wrong tokens, by address

@@ -123,7 +123,7 @@ func listSnippets(c *call, v View) (*reply, error) {
 	withVectors := c.query.vectors != noVectors
 	size := 0
 	for from < end && size < snippetPageBytes {
-		c.rows.Release() // of the previous piece
+		c.rows.Release() // the previous piece is no longer needed
 		piece, err := query.Snippets(c.ctx(), v, coll.ID, doc, from, min(snippetPiece, end-from), withVectors)
 		if err != nil {
 			return nil, err

@@ -15,7 +15,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A deletion or change by filter in many requests reads the other documents twice, not once a request.
+// A deletion or update by filter may take many requests. Together they read each non-matching document only twice,
+// instead of once per request.
 //
 //test:long
 func TestSweepsGoOnWhereTheyEnded(t *testing.T) {
@@ -103,7 +104,7 @@ func TestLongSweepsEnd(t *testing.T) {
 	}
 }
 
-// The scope takes a write of listed documents to the owner's shard.
+// The command's scope routes a write of listed documents to their owner's shard.
 func TestWritesOfOneOwnersListedDocumentsHaveAScope(t *testing.T) {
 	n := startNode(t, nil)
 	var scopes []string

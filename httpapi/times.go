@@ -14,21 +14,24 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A copy of a document needs its renewed_at and saved_at. Reads have them only on request, because older clients put
-// back every field that they have read, and older nodes refuse those that they don't know. There are two ways to ask:
+// A client that copies a document needs its renewed_at and saved_at. Reads return these fields only on request, because
+// older clients put back every field that they have read, and older nodes refuse unknown fields. There are two ways to
+// ask:
 //
-//   - An older cluster ignores timesProfile in the Accept header, so clients send it with every read.
-//   - It refuses the parameter with_saved_at, which tells snipctl import not to write these times there.
+//   - timesProfile in the Accept header. An older cluster ignores it, so clients can send it with every read.
+//   - The parameter with_saved_at. An older cluster refuses it, which tells snipctl import not to send these times to
+//     that cluster.
 
 const (
 	timesProfile = "profile=times"
-	// levelWait is how long the other shards have to name their format levels.
+	// levelWait is how long a node waits for the other shards to report their format levels.
 	levelWait = time.Second
-	// levelTTL is how long it is cached that none is too old, so that a silent shard delays few requests.
+	// levelTTL is how long a node caches the result that no shard is too old, so that an unresponsive shard delays few
+	// requests.
 	levelTTL = time.Minute
 )
 
-// wantsTimes reports whether the documents of a response are to have these times.
+// wantsTimes reports whether the documents in the response should include renewed_at and saved_at.
 func (c *call) wantsTimes() bool {
 	accepts := strings.Contains(c.g.GetHeader("Accept"), timesProfile)
 	return c.query.withSavedAt || accepts && !c.s.belowLevel(command.BackdatedLevel)
@@ -40,7 +43,7 @@ type levelCheck struct {
 	tooOld bool
 }
 
-// checkWithSavedAt refuses that parameter if a shard can't store the time.
+// checkWithSavedAt refuses the parameter with_saved_at if any shard can't store saved_at yet.
 func (c *call) checkWithSavedAt() error {
 	if c.query.withSavedAt && c.s.lacksSavedAt(c.ctx()) {
 		return apierr.Param(wire.ParamWithSavedAt, apierr.NeedsUpgrade)
@@ -48,8 +51,9 @@ func (c *call) checkWithSavedAt() error {
 	return nil
 }
 
-// lacksSavedAt reports whether a shard is too old for that time. While one is down, the last result stands. Without a
-// result it counts as new, because a request for one owner may not need it.
+// lacksSavedAt reports whether any shard's format level is too low to store saved_at. If a shard is down, it returns
+// the previous result. Without a previous result it returns false, because a request for one owner may not need that
+// shard.
 func (s *service) lacksSavedAt(ctx context.Context) bool {
 	last := cmp.Or(s.levels.Load(), &levelCheck{})
 	if !last.tooOld && time.Since(last.at) < levelTTL {
@@ -63,14 +67,15 @@ func (s *service) lacksSavedAt(ctx context.Context) bool {
 	defer cancel()
 	err := s.backend.RequireLevel(asking, command.BackdatedLevel)
 	tooOld := errors.Is(err, command.ErrLevel) || err != nil && last.tooOld
-	hadTime := wait == levelWait && ctx.Err() == nil // otherwise a hurried client would hide an old shard from all
+	// Don't cache a check that the client's deadline has cut short. It could hide an old shard from all other clients.
+	hadTime := wait == levelWait && ctx.Err() == nil
 	if err == nil || tooOld || hadTime {
 		s.levels.Store(&levelCheck{at: time.Now(), tooOld: tooOld})
 	}
 	return tooOld
 }
 
-// savedAt returns the time of a document's last change, or nil if none came after its text.
+// savedAt returns when a document was last edited, or nil if it hasn't been edited since its text was written.
 func savedAt(doc *snippet.Document) *wire.Time {
 	if doc.SavedMs() <= max(0, doc.WrittenMs()) {
 		return nil

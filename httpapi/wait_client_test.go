@@ -29,7 +29,7 @@ func (l lateVectors) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// embedOne reports whether one of ann's texts lacked its vector.
+// embedOne stores a vector for one of ann's texts. It returns false if they all have one already.
 func (l lateVectors) embedOne() bool {
 	const ann = "owner_type=user&owner_id=ann"
 	var list wire.DocumentList

@@ -9,9 +9,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// warnIfNoEmbedder is for a request that expected vectors of texts, and got none. If the collection has no embedder, it
-// says so in a header. A write's body has no field for that, and programs take a search's warning for a fault.
-// A collection with its clients' vectors lacks nothing, so it gets the warning only if the request has asked to wait.
+// warnIfNoEmbedder sets a warning header if the collection has no embedder. Call it for a request that expected texts
+// to be embedded. The warning is a header because a write's response has no field for it, and programs treat a search's
+// warning field as a fault. A collection whose clients send their own vectors needs no embedder, so it gets the warning
+// only if the request asked to wait for vectors.
 func (c *call) warnIfNoEmbedder(waited bool) {
 	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Local})
 	if err != nil {
@@ -28,8 +29,9 @@ func (c *call) warnIfNoEmbedder(waited bool) {
 	}
 }
 
-// warnIfNotMetadata warns of an order_by that seems to name a field of the document itself, if no listed document has
-// it in its metadata. It is no error, because metadata may have any field, and often has a created_at.
+// warnIfNotMetadata warns if order_by, which sorts by metadata, names a built-in field such as created_at, and no
+// listed document has that field in its metadata. This isn't an error, because metadata may have any field, and often
+// has a created_at.
 func (c *call) warnIfNotMetadata(q snippet.ListQuery, page *snippet.ListPage) {
 	order := q.Order.FieldOrder()
 	if order == nil || q.Cursor != "" || len(page.Documents) == 0 {

@@ -54,18 +54,18 @@ type interval struct {
 
 func requireTerm(f *field, value any) requirement { return requirement{terms: []term{{f, value}}} }
 
-// A condition with fewer requirements is only tested on more points. So these limits bound the memory of requirements
-// without changing a result.
+// These limits bound the memory of requirements. Dropping a requirement never changes a result; the condition is just
+// tested against more points.
 const (
-	// maxRequirements bounds those of one condition, which each enclosing conjunction copies.
+	// maxRequirements bounds the requirements of one condition, because each enclosing conjunction copies them.
 	maxRequirements = 64
-	// maxTerms bounds the terms of one requirement. A filter has room for few longer lists, and no index serves them.
+	// maxTerms bounds the terms of one requirement. Only a few longer lists fit into a filter, and they aren't indexed.
 	maxTerms = snippet.MaxFilterConditions
 	// maxListedTerms bounds the terms of all long lists in a filter together.
 	maxListedTerms = maxConditions
 )
 
-// requireAny returns the requirement of one of n terms, or none if they are too many.
+// requireAny returns the requirement that a point has at least one of n terms. It returns nil if n exceeds maxTerms.
 func requireAny(n int, termAt func(i int) term) []requirement {
 	if n > maxTerms {
 		return nil

@@ -55,7 +55,7 @@ func (o others) refuse(at string, tuning ...string) error {
 	return unserved(at+name, cmp.Or(features[name], "a field of this name"))
 }
 
-// first returns the lowest name of the members that pass a test.
+// first returns the lexicographically smallest name among the members that pass test.
 func (o others) first(test func(name string, value jsontext.Value) bool) (lowest string, found bool) {
 	members(o.Object, func(name string, value jsontext.Value) bool {
 		if test(name, value) && (!found || name < lowest) {
@@ -97,7 +97,7 @@ func (r *Request) decode(ctx context.Context, into any, rest *others, tuning ...
 		return nil
 	}
 	err := rest.refuse("", slices.Concat(tuning, urlParameters)...)
-	*rest = others{} // a search checks its members again, without these exceptions
+	*rest = others{} // a search checks rest again, and would then refuse the members that were just accepted
 	return err
 }
 

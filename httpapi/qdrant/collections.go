@@ -18,9 +18,9 @@ const droppedSparse = "bm25"
 // distances are Qdrant's names of the metrics.
 var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot: "Dot", snippet.Euclidean: "Euclid"}
 
-// collectionTuning and vectorTuning are accepted and ignored, and the manual names each. They say how Qdrant stores and
-// indexes a collection, which changes no exact result. The limits of strict mode would refuse requests that released
-// versions serve.
+// collectionTuning and vectorTuning list the settings that are accepted and ignored; the manual names each. They
+// control how Qdrant stores and indexes a collection, which doesn't affect exact results. Strict mode is ignored too,
+// because enforcing its limits would refuse requests that released versions of snipdb serve.
 var (
 	collectionTuning = []string{
 		"shard_number", "replication_factor", "write_consistency_factor", "on_disk_payload", "payload", "id_tracker",
@@ -190,8 +190,8 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 	}
 	size, _ := keyword(member(vectors, "size")).(int64)
 	distance, _ := textOf(member(vectors, "distance"))
-	// Vectors are stored as float32, which also serves a client that asks for float16. So datatype is ignored, unchecked
-	// like vectorTuning. Only uint8 is refused: Qdrant would turn the numbers into integers.
+	// Vectors are stored as float32, which also serves a client that asks for float16. So datatype is ignored without
+	// validation, like vectorTuning. Only uint8 is refused, because Qdrant would turn the numbers into integers.
 	accepted := append([]string{"size", "distance"}, vectorTuning...)
 	if string(member(vectors, "datatype")) != `"uint8"` {
 		accepted = append(accepted, "datatype")

@@ -15,7 +15,7 @@ type fields struct {
 // field is a node of the trie. The trie is compressed (a radix tree), so a path adds at most two nodes, however long
 // it is.
 type field struct {
-	// edge is the steps that lead here after the one under which the parent has this node.
+	// edge is the path from the parent to this node without its first step, which is the key in the parent's next.
 	edge path
 	next map[step]*field
 	// target is nil unless a condition names the path that ends here.
@@ -43,7 +43,7 @@ func (v *value) text() *text {
 	return v.split
 }
 
-// add returns the field at a path, and how many maps it has made.
+// add returns the field at a path, creating it if necessary. newMaps is the number of maps that it has allocated.
 func (s *fields) add(p path) (f *field, newMaps int) {
 	f = &s.root
 	for len(p) > 0 {
@@ -84,7 +84,7 @@ func (s *fields) load(payload jsontext.Value) {
 	s.visit(&s.root, payload)
 }
 
-// follow visits a field with the values that its edge leads to from v. f is nil if no path leads to v.
+// follow walks f.edge from v, and visits f with each value that it reaches. f is nil if the filter uses no field in v.
 func (s *fields) follow(f *field, v jsontext.Value) {
 	if f == nil {
 		return

@@ -51,7 +51,8 @@ func (l *idList) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	return json.UnmarshalDecode(d, (*[]pointID)(l))
 }
 
-// condition is a compiled filter. Only holds outlives the compilation, so closures must capture no whole condition.
+// condition is a compiled filter. Only its function holds is needed after compilation. A closure must therefore capture
+// that function instead of the whole condition, so that the other fields can be freed.
 type condition struct {
 	// holds tests a point whose payload the compiler's fields have loaded.
 	holds func(*point) bool
@@ -144,7 +145,7 @@ type compiler struct {
 	listedTerms int
 }
 
-// field returns the field with a key, which is at a JSON path in the body.
+// field returns the field that key names. at is the key's JSON path in the request's body.
 func (c *compiler) field(ctx context.Context, at, key string) (*field, error) {
 	p, err := parsePath(at, key)
 	if err != nil {
@@ -195,7 +196,7 @@ func (c *compiler) compile(ctx context.Context, at string, f *filter, depth int)
 		}
 		clauses = append(clauses, c.anyOf(should))
 	}
-	nested := len(clauses) // these have been charged
+	nested := len(clauses) // the clauses so far were charged by the recursive calls
 	if f.HasID != nil {
 		if err := charge(ctx, at+".has_id", len(f.HasID)*idBytes); err != nil {
 			return condition{}, err
@@ -234,7 +235,8 @@ func (c *compiler) compile(ctx context.Context, at string, f *filter, depth int)
 	return c.allOf(clauses), nil
 }
 
-// exceedsTerms counts a requirement, and reports whether it is beyond maxListedTerms.
+// exceedsTerms adds the terms of a long requirement to c.listedTerms, and reports whether the total now exceeds
+// maxListedTerms. A short requirement is always allowed.
 func (c *compiler) exceedsTerms(r requirement) bool {
 	if len(r.terms) <= maxUnion {
 		return false
@@ -271,14 +273,15 @@ func (f *filter) refuseIfOnlyUnknown(at string) error {
 	return nil
 }
 
-// compileEach compiles the list at a JSON path in the body. depth is that of the filter which has the list.
+// compileEach compiles a list of filters. at is the list's JSON path in the body, and depth is the nesting depth of the
+// filter that contains the list.
 func (c *compiler) compileEach(ctx context.Context, at string, filters []*filter, depth int) ([]condition, error) {
 	c.conditions += len(filters)
 	if c.conditions > maxConditions {
 		return nil, apierr.Field("filter", "may have at most %d conditions; "+
 			"a list in match.any, match.except or has_id counts as one", maxConditions)
 	}
-	var compiled []condition // it grows as its items are charged
+	var compiled []condition // not preallocated, because the items haven't been charged yet
 	for i, f := range filters {
 		one, err := c.compile(ctx, fmt.Sprintf("%s[%d]", at, i), f, depth+1)
 		if err != nil {

@@ -88,7 +88,7 @@ func parseKeywords(
 		set[k] = true
 		keywords = append(keywords, k)
 	}
-	if len(keywords) <= fewAlternatives { // a filter may have 100,000 of these, which needn't keep a map each
+	if len(keywords) <= fewAlternatives { // no map for a short list, because a filter may have 100,000 lists
 		few := keywords
 		return keywords, func(k any) bool { return slices.Contains(few, k) }, nil
 	}
@@ -101,7 +101,7 @@ func oneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (c
 	if err != nil {
 		return condition{}, err
 	}
-	// This says whether snipdb's $in accepts nothing else.
+	// exact is set if snipdb's $in matches exactly the points that this condition matches, rather than a superset.
 	exact := f.target.topLevel() && !slices.ContainsFunc(keywords, hasOtherSpellings)
 	out := condition{
 		holds:    f.anyValue(func(v *value) bool { return listed(v.keyword) }),

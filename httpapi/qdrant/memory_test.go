@@ -64,7 +64,7 @@ func TestFiltersAreChargedWhatTheyKeep(t *testing.T) {
 	}
 }
 
-// expiring is a context whose deadline passes after it has been checked some times.
+// expiring is a context whose deadline passes after a given number of checks.
 type expiring struct {
 	context.Context
 	checks int

@@ -98,7 +98,7 @@ func pushIn(field, list string, n int) *pushdown {
 	return p
 }
 
-// pushKeywords is pushIn for results of the function keyword.
+// pushKeywords is like pushIn, for values that the function keyword has returned.
 func pushKeywords(field string, keywords []any) *pushdown {
 	var list []byte
 	for i, k := range keywords {
@@ -193,7 +193,8 @@ func ifComplete(p *pushdown, complete bool) *pushdown {
 
 // target is a path of the payload as snipdb's filters see it.
 type target struct {
-	// field is the field under which a filter finds at least the values at the path, or "" if there is none.
+	// field is the field to use in a snipdb filter, or "" if there is none. A filter on it sees all values at the path,
+	// and possibly more.
 	field string
 	// path is the path within the document's metadata.
 	path path
@@ -266,11 +267,12 @@ func (c *compiler) mismatches(t *target) *pushdown {
 	return ifComplete(pushOr(append(tests, c.hasShape(t.field, "dotted"))...))
 }
 
-// maxShapeBytes bounds the pushdowns of is_empty and is_null in one filter. They repeat each prefix of their path, and
-// more of them than this would never fit into a filter of snipdb.
+// maxShapeBytes bounds the total size of the pushdowns for is_empty and is_null in one filter. They can be large,
+// because each repeats every prefix of its path. Beyond this size they would never fit into a snipdb filter.
 const maxShapeBytes = 4 * snippet.MaxFilterBytes
 
-// pushShape returns the result of push, which is pushEmpty or pushNull, or nothing beyond maxShapeBytes.
+// pushShape calls push, which is pushEmpty or pushNull. It returns nil instead if the filter's pushdowns would exceed
+// maxShapeBytes.
 func (c *compiler) pushShape(t *target, push func(*target) (_, _ *pushdown)) (superset, subset *pushdown) {
 	if c.shapeBytes+len(t.field)*len(t.path) > maxShapeBytes {
 		return nil, nil

@@ -15,7 +15,7 @@
 //
 // # A new filter operator
 //
-// One of snipdb's own needs no change here, but match.go may use it to push a condition down to the indexes
+// A new snipdb operator needs no change here, but match.go may use it to push a condition down to the indexes
 // (condition.superset). A new condition of Qdrant's is a field of filter, match or bounds, with a clause in
 // compiler.compile, compileMatch or bounds.compile. Take its name out of features, and add it to the manual and to
 // tests/test_differential.py.

@@ -137,7 +137,7 @@ func (r *reader) keep(ctx context.Context, s *search, found []snippet.Hit, n int
 			return hits, true
 		}
 		p := r.newPoint(&h.Document, &snippet.Snippet{Index: h.Index, Content: h.Content, Embedded: true, Vector: h.Vector})
-		h.Content = "" // the payload has a copy, and the request is charged for one
+		h.Content = "" // free the text: the payload has a copy, and only one copy is charged
 		if !s.holds(p) {
 			continue
 		}

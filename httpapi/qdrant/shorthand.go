@@ -23,8 +23,8 @@ func (k *keyed) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 // isShorthand reports whether the condition, which may be nil, is only true or false.
 func (k *keyed) isShorthand() bool { return k != nil && k.flag != nil }
 
-// withoutShorthand returns the filter with its own shorthand, if it has one, in the long form. at is its JSON path in
-// the body.
+// withoutShorthand expands the filter's shorthand, if any, to the long form. It doesn't expand nested filters. at is
+// the filter's JSON path in the body.
 func (f *filter) withoutShorthand(at string) (*filter, error) {
 	if !f.IsEmpty.isShorthand() && !f.IsNull.isShorthand() {
 		return f, nil

@@ -43,7 +43,7 @@ type edit struct {
 // page is the points of one command.
 type page struct {
 	found      []*command.FoundDocument
-	owners     write.OwnerCounts // of found
+	owners     write.OwnerCounts // the number of found documents of each owner
 	operations []write.OperationBody
 	bytes      int
 	// blind says that the page is written whatever its points have become since they were read.
@@ -75,7 +75,7 @@ func (r *Request) change(ctx context.Context, which selector, c change) (missing
 	}
 	s := &sweep{Request: r, change: c, byIDs: which.Points != nil, missing: map[string]bool{}}
 	r.Write.ByFilter = !s.byIDs
-	s.selection, err = f.selection(ctx, true) // once, because it may be long
+	s.selection, err = f.selection(ctx, true) // compiled only once, because the filter may be long
 	if err != nil {
 		return nil, err
 	}

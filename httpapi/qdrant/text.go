@@ -162,7 +162,8 @@ func distinctRuns(ctx context.Context, at string, runs iter.Seq[run]) ([]run, er
 		if seen[r] {
 			continue
 		}
-		if len(seen) < maxTerms { // this catches the frequent words, and Compact the others
+		if len(seen) < maxTerms {
+			// Keep the map small. It catches the frequent words, and Compact removes the remaining duplicates.
 			seen[r] = true
 		}
 		if err := charge(ctx, at, runBytes); err != nil {
@@ -204,7 +205,8 @@ func allWords(ctx context.Context, at string, f *field, query string) (condition
 	return out, nil
 }
 
-// possibleWords yields the runs of a query, but of an ideographic run the pairs, any of which may be a word.
+// possibleWords yields the runs of a query. An ideographic run has no word boundaries, so each pair of adjacent
+// characters is yielded instead.
 func possibleWords(query string) iter.Seq[run] {
 	return func(yield func(run) bool) {
 		for r := range runsOf(query) {

@@ -5,7 +5,7 @@ type Activity struct {
 	Node string `json:"node"`
 	// Since is when the counting began: five to ten minutes ago, or at the node's start.
 	Since Time `json:"since"`
-	// Items are the up to 100 with the most running time, the busiest first.
+	// Items has up to 100 entries with the most running time, the busiest first.
 	Items []OwnerActivity `json:"items"`
 }
 
@@ -13,7 +13,7 @@ type Activity struct {
 type OwnerActivity struct {
 	// Owner is TYPE/ID, or several of them with commas for searches of several owners.
 	Owner string `json:"owner,omitempty"`
-	// Token is the id of the token. It is set instead of the owner for requests that name none.
+	// Token is the id of the token. It is set instead of owner for requests that name no owner.
 	Token      string `json:"token,omitempty"`
 	Collection string `json:"collection,omitempty"`
 	Requests   int64  `json:"requests"`

@@ -222,8 +222,8 @@ type BackupTask struct {
 	CopiedBytes int64    `json:"copied_bytes"`      // create: those that the store didn't have
 	Backups     []Backup `json:"backups,omitempty"` // those concerned, newest first
 	Error       string   `json:"error,omitempty"`
-	// Warnings of a verify name repaired gaps in the log, and backups that have failed. Those of a create say that
-	// there was no leader, or that another node has made the backup.
+	// Warnings lists problems that didn't fail the task. A verification reports repaired gaps in the log, and backups
+	// that have failed. A new backup reports that there was no leader, or that another node has made the backup.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

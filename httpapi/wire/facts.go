@@ -4,20 +4,24 @@ import "encoding/json"
 
 // RememberInput is the body of POST /v1/collections/{c}/remember.
 type RememberInput struct {
-	// Text is the fact. The same text is stored only once. The text of a former version makes that current again.
+	// Text is the fact. The same text is stored only once. Sending the text of a former version makes that version
+	// current again.
 	Text string `json:"text"`
-	// Replaces has the ids of up to 500 facts that the text makes outdated. They stay as former versions, and pass on
-	// the tags, metadata and lifetime that the request doesn't give.
+	// Replaces has the ids of up to 500 facts that the text makes outdated. They stay as former versions. The new fact
+	// inherits their tags, metadata fields and expiry, except where the request gives its own.
 	Replaces []string `json:"replaces,omitempty"`
-	// Owner is the owner of the fact and of those that it replaces. A token for one owner implies it.
+	// Owner is the owner of the new fact and of the replaced facts. With a token for one owner, it defaults to that
+	// owner.
 	Owner *Owner `json:"owner,omitempty"`
 	Title string `json:"title,omitempty"`
 	// Tags are added to the metadata field tags.
 	Tags     []string        `json:"tags,omitempty"`
 	Metadata json.RawMessage `json:"metadata,omitempty"`
-	// Days is the lifetime; above 36,500 it is unlimited. Absent: that of the replaced facts, or else unlimited.
+	// Days is the fact's lifetime in days; above 36,500 the fact never expires. If days is absent, the fact inherits
+	// the latest expiry of the replaced facts, or never expires if it replaces none.
 	Days float64 `json:"days,omitempty"`
-	// ID is an id of your choice. A document that has it is overwritten, and leaves no former version.
+	// ID is an id of your choice. An existing document with this id is overwritten. Its text is kept as a former
+	// version only if replaces has the id too.
 	ID string `json:"id,omitempty"`
 	// IfAbsent refuses the request with already_exists if it would overwrite the document with that id.
 	IfAbsent bool `json:"if_absent,omitempty"`
@@ -30,9 +34,9 @@ type RememberResult struct {
 	// Status is created, already_remembered, restored (a former version is current again) or overwritten.
 	Status    string `json:"status"`
 	ExpiresAt *Time  `json:"expires_at,omitempty"`
-	// Replaced has the ids of the request that are former versions of this fact now.
+	// Replaced has the ids from the request's replaces that are now former versions of this fact.
 	Replaced []string `json:"replaced,omitempty"`
-	// Inherited is the metadata that the fact has taken over from them.
+	// Inherited is the metadata that the fact has inherited from the replaced facts.
 	Inherited json.RawMessage `json:"inherited,omitempty"`
 	Lost      *LostParts      `json:"lost,omitempty"`
 	// Similar has up to three current facts of the owner that the text may make outdated. To replace one, repeat the
@@ -47,24 +51,25 @@ type LostParts struct {
 	Title     string          `json:"title,omitempty"`
 	Metadata  json.RawMessage `json:"metadata,omitempty"`
 	ExpiresAt *Time           `json:"expires_at,omitempty"`
-	// SnippetCount is present if there were several snippets.
+	// SnippetCount is the overwritten document's number of snippets, if it had more than one.
 	SnippetCount int `json:"snippet_count,omitempty"`
 }
 
-// RecallInput is the body of POST /v1/collections/{c}/recall. Its conditions apply to the version that is returned.
+// RecallInput is the body of POST /v1/collections/{c}/recall. Filters and time bounds apply to the version that is
+// returned, even if the text matched a former version.
 type RecallInput struct {
-	// Text is a question, without operators. Absent: the facts are listed, the last changed first.
+	// Text is a question, without search operators. If it is absent, the facts are listed, most recently changed first.
 	Text string `json:"text,omitempty"`
 	// IDs lists these documents, up to 1,000. It can't be combined with text, limit or cursor.
 	IDs []string `json:"ids,omitzero"`
-	// Owner keeps the facts of one owner. A token for one owner implies it.
+	// Owner limits the result to one owner's facts. With a token for one owner, it defaults to that owner.
 	Owner *Owner `json:"owner,omitempty"`
-	// Owners keeps the facts of 1 to 1,000 owners. It excludes owner.
+	// Owners limits the result to the facts of 1 to 1,000 owners. It can't be combined with owner.
 	Owners []Owner `json:"owners,omitzero"`
-	// Tags keeps the facts that have all these tags.
+	// Tags limits the result to the facts that have all these tags.
 	Tags   []string        `json:"tags,omitempty"`
 	Filter json.RawMessage `json:"filter,omitempty"`
-	// UpdatedSince and the other three bounds are those of a search.
+	// UpdatedSince, updated_before, created_since and created_before work as in a search.
 	UpdatedSince  *Time `json:"updated_since,omitempty"`
 	UpdatedBefore *Time `json:"updated_before,omitempty"`
 	CreatedSince  *Time `json:"created_since,omitempty"`
@@ -74,7 +79,8 @@ type RecallInput struct {
 	SavedBefore *Time `json:"saved_before,omitempty"`
 	// BySaved sorts a list by saved_at instead of updated_at. It has no effect with a text or ids.
 	BySaved bool `json:"by_saved,omitempty"`
-	// History returns former versions themselves, instead of counting their matches for the current ones.
+	// History also returns former versions. By default, a match on a former version returns the current version
+	// instead.
 	History bool `json:"history,omitempty"`
 	// Limit is 1 to 1000, by default 10.
 	Limit *int `json:"limit,omitempty"`
@@ -83,9 +89,9 @@ type RecallInput struct {
 	// AllSnippets returns every snippet that matches the text, such as several turns of a chat. By default, a
 	// document is returned once.
 	AllSnippets bool `json:"all_snippets,omitempty"`
-	// MaxTextBytes returns only the beginning of longer texts.
+	// MaxTextBytes truncates each returned text to at most this many bytes.
 	MaxTextBytes int `json:"max_text_bytes,omitempty"`
-	// MinRelevance, recency, around, rerank and understand are those of a search. Without a text they have no effect.
+	// MinRelevance, recency, around, rerank and understand work as in a search. Without a text they have no effect.
 	MinRelevance float64 `json:"min_relevance,omitempty"`
 	Recency      string  `json:"recency,omitempty"`
 	Around       *Period `json:"around,omitempty"`
@@ -96,10 +102,11 @@ type RecallInput struct {
 // RecallResult is the response of POST …/recall.
 type RecallResult struct {
 	Facts []Fact `json:"facts"`
-	// More: the result was cut, at the limit or at 16 MiB. Continue a list with next_cursor. For a text, raise the limit.
+	// More is true if the result was cut off, at the limit or at 16 MiB. Continue a list with next_cursor. For a search
+	// by text, raise the limit.
 	More       bool   `json:"more"`
 	NextCursor string `json:"next_cursor,omitempty"`
-	// Unembedded, corrections, understood and warning are those of a search.
+	// Unembedded, corrections, understood and warning mean the same as in a search result.
 	Unembedded  uint64       `json:"unembedded,omitempty"`
 	Corrections []Correction `json:"corrections,omitempty"`
 	Understood  *Understood  `json:"understood,omitempty"`
@@ -115,43 +122,48 @@ type Fact struct {
 	Text         string `json:"text"`
 	Index        int    `json:"index"`
 	SnippetCount int    `json:"snippet_count"`
-	// Page and Slide are like those of a hit.
+	// Page and Slide give the snippet's place in an imported PDF file or presentation, counted from 1.
 	Page  int `json:"page,omitempty"`
 	Slide int `json:"slide,omitempty"`
-	// Verbatim: remember has cut the text, so the snippets, concatenated, are that text. Others are paragraphs.
+	// Verbatim is true if remember stored the text, so that concatenating the snippets gives exactly that text.
+	// Otherwise the snippets are separate paragraphs.
 	Verbatim bool `json:"verbatim,omitempty"`
-	// Metadata lacks the fields that recognise a text and link its versions.
+	// Metadata is the document's metadata, without the internal fields for the text's hash and the links between
+	// versions.
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
-	// SavedAt is UpdatedAt, except that a fact that was created with created_at, as by an import, has the time at which
-	// its text was stored or replaced, until it is changed. That holds for puts from format level 10 on.
+	// SavedAt is when the fact was last edited, which usually equals updated_at. A fact that was put with created_at,
+	// as by an import, keeps the time of its original until it is edited. That applies to puts from format level 10 on.
 	SavedAt   Time  `json:"saved_at,omitzero"`
 	ExpiresAt *Time `json:"expires_at,omitempty"`
-	// Relevance is that of the match, as in a search. It is absent in a list.
+	// Relevance is the relevance of the matching snippet, as in a search. It is absent in a list.
 	Relevance *float64 `json:"relevance,omitempty"`
-	// MatchedID is the id of the former version whose match has counted for this fact, if any.
+	// MatchedID is present if the text matched a former version of this fact, and is that version's id.
 	MatchedID string `json:"matched_id,omitempty"`
 	// ReplacedBy marks a former version, and is the id of its successor.
 	ReplacedBy string `json:"replaced_by,omitempty"`
-	// CurrentID is the id of a former version's last successor. It is absent if the links lead to no current fact.
+	// CurrentID is, for a former version, the id of the current version. It is absent if the links lead to no current
+	// fact.
 	CurrentID string `json:"current_id,omitempty"`
 }
 
 // ForgetInput is the body of POST /v1/collections/{c}/forget.
 type ForgetInput struct {
-	// IDs has 1 to 1,000 ids. A current fact is deleted with its former versions, and a former version alone.
+	// IDs has 1 to 1,000 ids. A current fact is deleted together with its former versions. The id of a former version
+	// deletes only that version.
 	IDs []string `json:"ids"`
-	// Owner is the owner of these facts. A token for one owner implies it.
+	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner.
 	Owner *Owner `json:"owner,omitempty"`
 }
 
 // ForgetResult is the response of POST …/forget.
 type ForgetResult struct {
 	Forgotten []string `json:"forgotten"`
-	// FormerVersions is how many further documents were deleted, as the history of the forgotten ones.
+	// FormerVersions is how many former versions were deleted in addition to the documents in forgotten.
 	FormerVersions int `json:"former_versions,omitempty"`
-	// Kept has the ids of replaced documents whose text remember didn't write. They are current again.
+	// Kept has the ids of former versions that weren't deleted, because remember didn't write their text. They are
+	// current again.
 	Kept     []string `json:"kept,omitempty"`
 	NotFound []string `json:"not_found,omitempty"`
 	// Notes say what else has happened, for a person or a language model.

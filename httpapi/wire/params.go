@@ -25,7 +25,7 @@ const (
 	ParamUpdatedSince   = "updated_since"  // RFC 3339: changed at that time or later
 	ParamUpdatedBefore  = "updated_before" // RFC 3339: changed before that time
 	ParamAfter          = "after"          // export: start after this id
-	ParamWithSavedAt    = "with_saved_at"  // list, export: add the time of a change that came after the text
+	ParamWithSavedAt    = "with_saved_at"  // list: add renewed_at and saved_at; export: add saved_at
 	ParamModel          = "model"          // of a raw vector
 	ParamDimension      = "dimension"      // of raw vectors: their number of dimensions
 	ParamStopOnError    = "stop_on_error"  // import: the first refused line ends it

@@ -20,8 +20,8 @@ type Purge struct {
 	Stores []PurgeStore `json:"stores,omitempty"`
 	// FormerShards are the shards that were drained or removed. A purge doesn't reach their data directories.
 	FormerShards []string `json:"former_shards,omitempty"`
-	// Warnings are set if all nodes are purged, and the status is failed only because stores of schedules couldn't be
-	// listed. They name those stores, which may still have the deleted data.
+	// Warnings is set if all nodes were purged, and the status is failed only because the stores of scheduled backups
+	// couldn't be listed. It names those stores, which may still have the deleted data.
 	Warnings []string `json:"warnings,omitempty"`
 	Error    string   `json:"error,omitempty"`
 }

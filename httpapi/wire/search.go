@@ -26,7 +26,7 @@ type SearchInput struct {
 	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
-	// Owners limits the search to their snippets. Absent: all snippets. A node refuses an empty list.
+	// Owners limits the search to these owners' snippets. Absent: all snippets. A node refuses an empty list.
 	Owners []Owner         `json:"owners,omitzero"`
 	Filter json.RawMessage `json:"filter,omitempty"`
 	// IDs limits the search to these documents, up to 10,000. Absent: all documents. A node refuses an empty list.
@@ -181,14 +181,14 @@ type Hit struct {
 	VectorBase64 string `json:"vector_base64,omitempty"`
 	// Before has the preceding snippets in the document's order, if the search has asked for neighbors.
 	Before []Neighbor `json:"before,omitempty"`
-	// After has the following snippets likewise.
+	// After has the following snippets in the document's order, if the search has asked for neighbors.
 	After []Neighbor `json:"after,omitempty"`
 }
 
 // Neighbor is a snippet near a hit, in the same document.
 type Neighbor struct {
 	Index int `json:"index"`
-	// Page and Slide are like those of a hit.
+	// Page and Slide give the snippet's place in an imported PDF file or presentation, counted from 1.
 	Page    int    `json:"page,omitempty"`
 	Slide   int    `json:"slide,omitempty"`
 	Content string `json:"content"`

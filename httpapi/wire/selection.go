@@ -9,11 +9,12 @@ const MaxQueryBytes = 68 << 10
 // SelectionInput is the body of POST /v1/collections/{c}/list and /delete. It replaces the query parameters id and
 // filter.
 type SelectionInput struct {
-	// IDs names 1 to 1,000 documents. It excludes all other conditions, except those on owners.
+	// IDs names 1 to 1,000 documents. It can be combined with owners or an owner, but with no other condition.
 	IDs []string `json:"ids,omitzero"`
 	// Filter selects documents by their metadata, as in a search.
 	Filter json.RawMessage `json:"filter,omitempty"`
-	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id. A deletion refuses it.
+	// Owners selects the documents of 1 to 1,000 owners. It can't be combined with owner_type and owner_id, and isn't
+	// allowed in a deletion.
 	Owners []Owner `json:"owners,omitzero"`
 }
 
@@ -21,7 +22,8 @@ type SelectionInput struct {
 type FilterInput struct {
 	// Filter selects documents by their metadata, as in a search.
 	Filter json.RawMessage `json:"filter,omitempty"`
-	// Owners keeps the documents of 1 to 1,000 owners. It excludes owner_type and owner_id. An export refuses it.
+	// Owners selects the documents of 1 to 1,000 owners. It can't be combined with owner_type and owner_id, and isn't
+	// allowed in an export.
 	Owners []Owner `json:"owners,omitzero"`
 }
 

@@ -15,7 +15,8 @@ type VectorReport struct {
 	// OtherModel is how many vectors of an export were stored as a client's although they name another model than the
 	// embedder's. An export without embedded_by doesn't say whether they can be made again.
 	OtherModel int `json:"other_model,omitempty"`
-	// Unidentified is how many vectors came during a change of the model, with nothing that tells which one made them.
+	// Unidentified is how many vectors were sent during a model change and could be from either the old or the new
+	// model.
 	Unidentified int `json:"unidentified,omitempty"`
 }
 
@@ -47,7 +48,7 @@ func (r VectorReport) Explain() (notes []string) {
 	return notes
 }
 
-// counted returns a number with the words that agree with it.
+// counted formats n followed by the singular or the plural phrase.
 func counted(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -156,29 +156,33 @@ type ReembedInput struct {
 	// DropFirst removes the old vectors before the new ones are made, which needs less disk. Until a snippet has its
 	// new vector, searches then find it only by its words.
 	DropFirst bool `json:"drop_first,omitempty"`
-	// Cancel ends a change before its switch, and keeps the old model. It must be the only field.
+	// Cancel stops a model change that hasn't switched to the new model yet, and keeps the old model. It must be the
+	// only field.
 	Cancel bool `json:"cancel,omitempty"`
-	// Confirm allows a switch although the new model has refused many texts. It must be the only field.
+	// Confirm allows the switch to the new model although that model has refused many texts. It must be the only field.
 	Confirm bool `json:"confirm,omitempty"`
 }
 
-// ModelChange is the progress of a collection that gets the vectors of a new model, while the old ones serve.
+// ModelChange is the progress of a collection's change to a new model. Searches use the old vectors until the new
+// vectors are ready, and then switch.
 type ModelChange struct {
-	// From is the embedder of the vectors that serve; absent if clients have sent them.
+	// From is the embedder of the old vectors. It is absent if clients sent those vectors.
 	From string `json:"from,omitempty"`
 	// Embedded is how many snippets have a new vector, and Refused how many texts the new model has refused.
 	Embedded uint64 `json:"embedded"`
 	Refused  uint64 `json:"refused,omitempty"`
 	// SecondsLeft estimates the time until the switch; absent before the first new vector.
 	SecondsLeft *uint64 `json:"seconds_left,omitempty"`
-	// NeedsConfirmation means that the switch would cost over 1 % of the vectors, and waits for ReembedInput.Confirm.
+	// NeedsConfirmation means that the new model has refused the texts of over 1 % of the old vectors. The switch would
+	// lose those vectors, so it waits for a reembed request with confirm.
 	NeedsConfirmation bool `json:"needs_confirmation,omitempty"`
 }
 
 // Embedding is the progress of a collection's embedder. Only the leader knows more than
 // Pending and MaxTokens, and it counts since its election.
 type Embedding struct {
-	// Pending is how many snippets have no vector. During a change, it counts the new ones, and one for the switch.
+	// Pending is how many snippets have no vector. During a model change, it counts the snippets without a new vector,
+	// plus one for the switch, so it stays above 0 until searches use the new model.
 	Pending uint64 `json:"pending"`
 	// MaxTokens is how many tokens of a snippet, with its title, the model reads; absent if that is unknown.
 	MaxTokens int `json:"max_tokens,omitempty"`
@@ -192,9 +196,10 @@ type Embedding struct {
 	Refused uint64 `json:"refused,omitempty"`
 	// Error is why there is no progress, or why the last text was refused.
 	Error string `json:"error,omitempty"`
-	// Change is present until a new model serves.
+	// Change is present during a model change, until searches switch to the new model.
 	Change *ModelChange `json:"change,omitempty"`
-	// ServedBy is the embedder that has the model of the stored vectors, if the collection's own embedder has another.
+	// ServedBy is present if the collection's own embedder no longer has the model of the stored vectors. It names the
+	// embedder that has that model and is used instead.
 	ServedBy string `json:"served_by,omitempty"`
 }
 
@@ -225,14 +230,14 @@ type DocumentInput struct {
 	// RenewedAt keeps the time when a document's text was replaced elsewhere, as lines of an export do. A search with
 	// recency counts from it. Absent: now if this write replaces the text and has no created_at.
 	RenewedAt *Time `json:"renewed_at,omitempty"`
-	// SavedAt keeps the time when a document was last changed elsewhere, as lines of an export with with_saved_at do.
-	// It becomes the saved_at of a fact. It counts only with created_at, for a document that is new or an unchanged
-	// copy. Absent: the text's time.
+	// SavedAt is when the original of a copied document was last edited, as in an export with with_saved_at. Recall
+	// returns it as saved_at. It takes effect only together with created_at, and only if the document is new or an
+	// unedited copy. It defaults to renewed_at, or else to created_at.
 	SavedAt *Time `json:"saved_at,omitempty"`
 	// ExpiresAt is when the document expires. Absent: never.
 	ExpiresAt *Time `json:"expires_at,omitempty"`
-	// SnipdbOwner is ignored. The TypeScript client adds it to the documents that it reads, and an older one sends
-	// it along when it puts such a document. The prefix keeps it apart from the fields of users' files.
+	// SnipdbOwner is ignored. The TypeScript client adds it to the documents that it reads, and older versions of that
+	// client send it back when they put such a document. The prefix avoids clashes with the fields of users' files.
 	SnipdbOwner string `json:"snipdb_owner,omitempty"`
 	// SnipdbTimes is ignored, like snipdb_owner.
 	SnipdbTimes json.RawMessage `json:"snipdb_times,omitempty"`
@@ -259,8 +264,8 @@ type DocumentPatch struct {
 	Metadata json.RawMessage `json:"metadata,omitempty"`
 	// ExpiresAt changes when the document expires; null: never.
 	ExpiresAt Expiry `json:"expires_at,omitzero"`
-	// SavedAt sets the saved_at of a fact, after writes that only copied it or put it back. It is limited to the time
-	// between the writing of the text and now. Absent: now.
+	// SavedAt sets the document's saved_at, so that writes which only copied or restored the document don't count as
+	// edits. The value is clamped between the time when the text was written and now. It defaults to now.
 	SavedAt *Time `json:"saved_at,omitempty"`
 }
 
@@ -295,10 +300,12 @@ type Document struct {
 	Revision     uint64          `json:"revision"`
 	SnippetCount int             `json:"snippet_count"`
 	ExpiresAt    *Time           `json:"expires_at,omitempty"`
-	// RenewedAt is when the text was replaced, if ever. A read has it with with_saved_at, or with the header
-	// "Accept: application/json;profile=times". Put it with a copy, together with created_at.
+	// RenewedAt is when the text was last replaced, if ever. A read returns it only with the parameter with_saved_at or
+	// the header "Accept: application/json;profile=times". To copy a document, send it in the put together with
+	// created_at.
 	RenewedAt *Time `json:"renewed_at,omitempty"`
-	// SavedAt is the time of the last change, if one came after the text. It is read and copied like renewed_at.
+	// SavedAt is when the document was last edited. It is absent if there was no edit after the text was written. It is
+	// requested and copied like renewed_at.
 	SavedAt  *Time     `json:"saved_at,omitempty"`
 	Snippets []Snippet `json:"snippets,omitempty"`
 }

@@ -12,21 +12,21 @@ import (
 
 // Options are the settings of a Recorder. All are required.
 type Options struct {
-	// Audit gets the lines about changes, and Log those about slow requests.
+	// Audit receives the log lines about changes. Log receives the lines about slow requests.
 	Audit, Log *slog.Logger
-	// Slow is the time above which a request is slow. If it is negative, none is.
+	// Slow is the duration above which a request counts as slow. If Slow is negative, no request does.
 	Slow time.Duration
 	Now  func() time.Time
 }
 
-// Recorder is what the requests of a node share. It is safe for concurrent use.
+// Recorder collects the activity of all requests on a node. It is safe for concurrent use.
 type Recorder struct {
 	opts   Options
 	busy   busyOwners
 	tokens expiringTokens
 
 	mu sync.Mutex // guards all below
-	// minute has what will be logged when timer fires. Both are nil if there is nothing.
+	// minute collects what is logged when timer fires. Both are nil until the minute's first entry.
 	minute *minute
 	timer  *time.Timer
 	closed bool

@@ -107,9 +107,10 @@ func TestSlowLinesAreLimitedFairly(t *testing.T) {
 func TestABusyOwnerIsFoundAmongMany(t *testing.T) {
 	withRecorder(t, func(t *testing.T, r *testRecorder) {
 		for i := range maxSources {
-			r.serve(user(fmt.Sprint("early", i)), 500*time.Millisecond+time.Duration(i)) // equal ones go all at once
+			// The durations differ, because prune would drop all sources of equal weight at once.
+			r.serve(user(fmt.Sprint("early", i)), 500*time.Millisecond+time.Duration(i))
 		}
-		// Between two prunings, this owner's short requests add up to less than any of those.
+		// Between two prunings, this owner's short requests add up to less than any one of the early requests.
 		for i := range 20 * maxSources {
 			r.serve(user(i), time.Millisecond)
 			if i%4 == 0 {

@@ -11,25 +11,26 @@ import (
 )
 
 const (
-	// windowLength is the time that one table covers. The current and the previous one are reported.
+	// windowLength is the time that one window covers. A report sums the current and the previous window.
 	windowLength = 5 * time.Minute
-	// maxSources bounds a table. A source with more than 2/maxSources of the running time is sure to be in it.
+	// maxSources bounds the sources in a window. A source with more than 2/maxSources of the total running time is
+	// guaranteed to be among them.
 	maxSources = 1024
 	// maxReported bounds the sources in a report.
 	maxReported = 100
 )
 
-// source is who a request counts for: its owner, or else its token.
+// source is who a request is attributed to, within a collection: its owner, or its token if it names no owner.
 type source struct{ owner, token, collection string }
 
-// detach copies a part of a request's line, which would otherwise keep all of that line in memory.
+// detach copies a substring of the HTTP request line. Keeping the substring would keep the whole line in memory.
 func detach(s string) string { return strings.Clone(s) }
 
-// usage is what the requests of a source have taken since it entered a table.
+// usage sums the requests of a source since the source was added to a window.
 type usage struct {
 	requests, slow           int64
 	queued, running, longest time.Duration
-	// weight is running, less what prune has taken off.
+	// weight is the running time minus what prune has subtracted.
 	weight time.Duration
 }
 
@@ -50,8 +51,9 @@ type window struct {
 
 func newWindow(since time.Time) window { return window{since: since, sources: map[source]*usage{}} }
 
-// prune frees at least half of the table, by taking the median weight off all sources. Only dropping the lightest
-// would keep out a newcomer with many short requests.
+// prune removes at least half of the sources. It subtracts the median weight from every source, and drops the sources
+// that have no weight left. Without the subtraction, old sources would keep their lead, and a new source with many
+// short requests would be dropped every time.
 func (w window) prune() {
 	weights := make([]time.Duration, 0, len(w.sources))
 	for _, u := range w.sources {

@@ -16,10 +16,11 @@ const (
 	maxSlowLinesEach = 10
 )
 
-// minute has what is summed or limited until the clock's minute ends.
+// minute holds the sums of deletions and the counts of slow requests for one wall-clock minute.
 type minute struct {
 	sums map[sumKey]*sum
-	// slowLines counts the lines of each source, slowLogged those of all, and slowOmitted the requests that got none.
+	// slowLines counts the logged slow requests of each source, and slowLogged is their total. slowOmitted counts the
+	// slow requests that weren't logged.
 	slowLines               map[source]int
 	slowLogged, slowOmitted int
 }
@@ -29,7 +30,7 @@ type sumKey struct{ token, owner, collection, action string }
 // sum is the deletions by id of one token and owner.
 type sum struct {
 	Counts
-	// began and requestID are those of the earliest request, and index is the lowest that is known.
+	// began and requestID identify the earliest request. index is the lowest known Raft index of the deletions.
 	began     time.Time
 	requestID string
 	index     uint64
@@ -46,7 +47,7 @@ func (r *Recorder) minuteLocked() *minute {
 	r.timer = time.AfterFunc(now.Truncate(time.Minute).Add(time.Minute).Sub(now), func() {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if r.minute == m { // Stop can come too late
+		if r.minute == m { // the timer may have fired just before flushLocked stopped it
 			r.flushLocked()
 		}
 	})

@@ -12,12 +12,14 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// maxOwners bounds the owners that one line names. With the longest names it stays below journald's limit of 48 KiB.
+// maxOwners bounds the owners that one log line names, so that even with the longest names the line stays below
+// journald's limit of 48 KiB.
 const maxOwners = 64
 
 // Request collects what is recorded about one request.
 type Request struct {
-	// Recorder is nil for a request that is not recorded. The fields up to Start must be set with it.
+	// Recorder is nil for a request that is not recorded. Whoever sets Recorder must also set the fields from ID to
+	// Start.
 	Recorder *Recorder
 	// Token is the token's id, or "".
 	ID, Token, Collection string
@@ -33,7 +35,7 @@ type Request struct {
 	line *changeLine
 }
 
-// For notes whose documents the request is about. The first call that names any owner counts.
+// For records whose documents the request is about. Once a call has named an owner, later calls have no effect.
 func (r *Request) For(owners ...snippet.Owner) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,8 +62,9 @@ func nameOf(o snippet.Owner) string {
 
 // Counts are numbers of documents.
 type Counts struct {
-	// Applied were changed by this request. Replayed were changed by an earlier one with the same idempotency key,
-	// which may have left no line. Unknown are those of commands that may have been applied.
+	// Applied counts the documents that this request changed. Replayed counts the documents that an earlier request
+	// with the same idempotency key changed; that request may not have been logged. Unknown counts the documents of
+	// commands whose outcome is unknown.
 	Applied, Replayed, Unknown int
 }
 
@@ -88,7 +91,7 @@ type Change struct {
 	// Owner is zero for a whole collection, and for documents whose owner is absent or not known.
 	Owner snippet.Owner
 	Counts
-	// Index is that of the command's log entry; 0: not known.
+	// Index is the Raft index of the command, or 0 if it is unknown.
 	Index uint64
 }
 
@@ -97,7 +100,7 @@ type changeLine struct {
 	Counts
 	actions, owners map[string]bool
 	moreOwners      bool
-	index           uint64 // the first
+	index           uint64 // the Raft index of the first change
 }
 
 // Changed adds a change to the request's line in the log.
@@ -120,8 +123,7 @@ func (r *Request) Changed(c Change) {
 	}
 }
 
-// End records a request that has got its response. took is the time that it was queued or running, and index the
-// position that the response names.
+// End records a finished request. took is its total time, queued and running. index is the Raft index in its response.
 func (r *Request) End(status int, took time.Duration, index uint64) {
 	if r.Recorder == nil {
 		return

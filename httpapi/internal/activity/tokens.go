@@ -38,21 +38,21 @@ func (r *Recorder) TokenUsed(t *command.Token, now time.Time) {
 	e := &r.tokens
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	// The tokens that are still in use come back with their next request.
+	// If the map is full, start a new one. Tokens that are still in use are added again by their next request.
 	if _, known := e.lastUsed[t.GetId()]; e.lastUsed == nil || !known && len(e.lastUsed) == maxUsedTokens {
 		e.lastUsed = map[string]time.Time{}
 	}
 	e.lastUsed[t.GetId()] = now
 }
 
-// ExpiringTokens returns an observation for those of the tokens that are in use, and have expired or soon will. Its
-// text is the same on all nodes, so that doctor shows it once.
+// ExpiringTokens returns an observation for each of the tokens that is in use and has expired or soon will. An
+// observation's text doesn't depend on the node, so that snipctl doctor shows it only once.
 func (r *Recorder) ExpiringTokens(tokens []*command.Token) (found []wire.Observation) {
 	r.tokens.mu.Lock()
 	lastUsed := maps.Clone(r.tokens.lastUsed)
 	r.tokens.mu.Unlock()
 	now := r.opts.Now()
-	// Those whose requests are being refused come first.
+	// Tokens whose requests are already being refused come first.
 	var refused, others []wire.Observation
 	for _, t := range tokens {
 		used, ok := lastUsed[t.GetId()]

@@ -124,8 +124,8 @@ var sentinels = []struct {
 	{os.ErrDeadlineExceeded, wire.CodeTimeout, "the body did not arrive before the deadline of the request"},
 }
 
-// NeedsUpgrade follows the name of a field or a parameter that the cluster's format level lacks. The Python and
-// TypeScript clients match its first words.
+// NeedsUpgrade is the error text for a field or a parameter that the cluster's format level doesn't support yet. It
+// follows the field's name in the message. The Python and TypeScript clients match its first words.
 const NeedsUpgrade = "needs all nodes to run the new release: finish the upgrade first"
 
 // Translate is the table from errors to the API's codes. The order matters: an

@@ -1,9 +1,10 @@
-// Package budget bounds the memory that requests take beyond their bodies: decoded lists, compiled filters, and what
-// is built from them. Each request has an Account in its context, which is charged before the memory is allocated.
+// Package budget bounds the memory that requests take beyond their bodies: decoded lists, compiled filters, and what is
+// built from them. Each request has an Account in its context, which is charged before the memory is allocated.
 //
-// A request learns what it needs only bit by bit, so it waits for more while it holds some. That can't deadlock,
-// because one account at a time gets the overdraft, and then waits for no other account. The overdraft also lets a
-// small node serve a request that is far larger than the shared capacity.
+// Accounts normally reserve memory from a shared capacity. A request learns its needs gradually, so it may wait for
+// more memory while it holds some. The overdraft keeps such requests from deadlocking. It is a large extra allowance
+// that one account at a time may hold, and its holder never waits for another account. The overdraft also lets a small
+// node serve a request that is far larger than the shared capacity.
 //
 // The rows that requests read are charged to a second account, Rows, from a RowPool.
 package budget
@@ -18,26 +19,28 @@ import (
 )
 
 const (
-	// leastAccounts is how many accounts always fit into the shared capacity. A larger one needs the overdraft.
+	// One account may take at most 1/leastAccounts of the shared capacity. A larger account needs the overdraft.
 	leastAccounts = 4
 	// maxSpareBytes bounds what an account reserves ahead, so that most charges take no lock.
 	maxSpareBytes = 4 << 20
-	// A process that is short of memory is measured every roomPause for roomWait, while it collects garbage.
+	// When the process is short of memory, awaitRoom checks again every roomPause, for at most roomWait. That gives the
+	// garbage collector time to free some.
 	roomPause, roomWait = 100 * time.Millisecond, 5 * time.Second
 )
 
 // Options are the settings of a Pool.
 type Options struct {
-	// Shared is the capacity in bytes that all accounts share, and Overdraft what one account may take instead.
+	// Shared is the capacity in bytes that all accounts share. Overdraft is the limit in bytes for the one account that
+	// holds the overdraft.
 	Shared, Overdraft int64
 	// MaxWait bounds a wait for memory if the context doesn't end earlier.
 	MaxWait time.Duration
-	// HasRoom reports whether the process can grow by so many bytes now. The overdraft is more than a node with full
-	// caches has left. nil means that it can.
+	// HasRoom reports whether the process can allocate that many more bytes now. The overdraft's holder must ask,
+	// because a node with full caches has less free memory than Overdraft. If HasRoom is nil, there is always room.
 	HasRoom func(bytes int64) bool
 	// Observe gets each change of the reserved bytes.
 	Observe func(bytes float64)
-	// Exhausted returns the error of a request that has waited in vain.
+	// Exhausted returns the error for a request whose wait for memory has timed out.
 	Exhausted func(detail string) error
 }
 
@@ -62,8 +65,9 @@ func NewPool(o Options) *Pool {
 // Account is the memory of one request, or of one line of an import. One goroutine at a time may use it. The zero
 // value has no limit.
 type Account struct {
-	// After, if not nil, is closed when the work that this account's work will wait for needs no more memory. Until
-	// then the account doesn't take the overdraft, which that work may need.
+	// After, if not nil, keeps the account from taking the overdraft until the channel is closed. An import closes it
+	// when the earlier lines need no more memory. Otherwise a line could hold the overdraft while it waits for an
+	// earlier line that needs the overdraft, which would deadlock.
 	After <-chan struct{}
 
 	pool  *Pool
@@ -103,8 +107,8 @@ func (a *Account) Overdrawn() bool { return a.overdrawn }
 // Credit makes the next n bytes free of charge.
 func (a *Account) Credit(n int64) { a.used -= n }
 
-// Rewind takes back the charges since Used returned used, because their memory is garbage. It stays reserved, so the
-// same work can be repeated without a wait.
+// Rewind resets the charges to used, an earlier result of Used. Call it when the memory charged since then is garbage.
+// The account keeps its reservation, so the same work can be repeated without a wait.
 func (a *Account) Rewind(used int64) { a.used = used }
 
 // TryCharge charges n bytes if the account has reserved them already.
@@ -116,8 +120,8 @@ func (a *Account) TryCharge(n int64) bool {
 	return true
 }
 
-// Charge charges n bytes for a field of the request, and waits for them if necessary. The error has the code
-// body_too_large if the request can never fit, and is that of Options.Exhausted otherwise.
+// Charge charges n bytes for a field of the request, and waits for them if necessary. If the request can never fit, the
+// error has the code body_too_large. If the wait fails, the error comes from Options.Exhausted.
 func (a *Account) Charge(ctx context.Context, field string, n int64) error {
 	if a.TryCharge(n) {
 		return nil
@@ -151,7 +155,8 @@ func (a *Account) reserve(ctx context.Context, n int64) error {
 	defer cancel()
 	switch {
 	case small && a.reserved == 0 && a.After != nil:
-		// An import would keep the overdraft busy, one line after another. A line that holds nothing blocks nobody.
+		// This is the first charge of an import's line. It waits only for the shared capacity, or else successive lines
+		// would monopolize the overdraft. The wait can't deadlock, because the line holds no memory yet.
 		return p.shared.Acquire(ctx, a.owner, n)
 	case small:
 		return a.awaitEither(ctx, n)
@@ -189,7 +194,7 @@ func either(
 	if <-overdraft != nil {
 		return false, err
 	}
-	if err == nil { // it has got both
+	if err == nil { // both waits have succeeded, and the shared capacity is enough
 		releaseOverdraft()
 		return false, nil
 	}
@@ -227,8 +232,9 @@ func awaitRoom(ctx context.Context, hasRoom func(int64) bool, n int64) error {
 	return nil
 }
 
-// Park is for work that has made its last charge, and may now wait for minutes. If there is room, it moves the account
-// to a separate capacity of half the shared one, so that other accounts don't wait for that work.
+// Park moves the reservation to a separate capacity, half as large as the shared capacity, so that other accounts
+// needn't wait for it. Call it after the last charge, before a wait that may take minutes, such as for a rate limit.
+// Park does nothing if the separate capacity is full.
 func (a *Account) Park() {
 	if a.parked || !a.pool.parked.TryAcquire(a.owner, a.reserved) {
 		return
@@ -238,7 +244,7 @@ func (a *Account) Park() {
 	a.parked = true
 }
 
-// free gives the reservation back to where it is from.
+// free returns the reservation to the capacity that it came from.
 func (a *Account) free() {
 	switch {
 	case a.parked:

@@ -12,7 +12,7 @@ import (
 
 // RowOptions are the settings of a RowPool.
 type RowOptions struct {
-	// Shared is the capacity in bytes that all reads share. One read at a time may take any amount instead.
+	// Shared is the capacity in bytes that all reads share. It doesn't limit the one read that holds the overdraft.
 	Shared int64
 	// MemoryLimit is how many bytes the process may use; 0 if that is unknown.
 	MemoryLimit int64
@@ -25,14 +25,15 @@ type RowOptions struct {
 	Exhausted func(detail string) error
 }
 
-// RowPool is the memory of the rows that requests have read. It is apart from Pool, so that slow readers don't hold up
-// writes. A request that holds rows must not wait for a Pool.
+// RowPool bounds the memory of the rows that requests have read. It is separate from Pool, so that slow readers don't
+// hold up writes. A request that holds rows must not wait for a Pool.
 type RowPool struct {
 	opts RowOptions
 	// classes keep large reads from using up the memory of small ones. The smallest comes first.
 	classes   []*sizeClass
 	overdraft *fair.Semaphore // has one unit
-	// yielded is the bytes of the rows that only the process's memory bounds: see Rows.Yield.
+	// yielded is the size of the rows whose accounts have given up the overdraft (see Rows.Yield). These rows are still
+	// in memory, but count against no capacity of the pool.
 	yielded atomic.Int64
 }
 
@@ -42,7 +43,7 @@ type sizeClass struct {
 	maxBytes        int64
 }
 
-// newSizeClass returns a class into which at least so many reads fit.
+// newSizeClass returns a class with capacity bytes, of which one read may take at most capacity/reads.
 func newSizeClass(capacity, reads int64) *sizeClass {
 	return &sizeClass{fair.NewSemaphore(fair.Limits{Capacity: capacity, Reserve: capacity / 4}), capacity / reads}
 }
@@ -68,7 +69,7 @@ func NewRowPool(o RowOptions) *RowPool {
 // Open returns an empty account. The caller must call Release.
 func (p *RowPool) Open(owner fair.Owner) Rows { return Rows{pool: p, owner: owner} }
 
-// Serve is Read with an account of its own, which keeps the rows until ctx ends.
+// Serve is like Read, but opens a new account. The rows stay charged until ctx ends.
 func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) error {
 	rows := p.Open(fair.OwnerOf(ctx))
 	defer func() {
@@ -79,7 +80,8 @@ func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) e
 		}
 	}()
 	err := rows.read(ctx, read)
-	if errors.Is(err, errTooLarge) { // an RPC that can't carry the error of a field would report an internal error
+	if errors.Is(err, errTooLarge) {
+		// Some RPCs can't carry a FieldError, and would report an internal error. Add an overload error for them.
 		return errors.Join(err, p.exhausted())
 	}
 	return err
@@ -87,7 +89,7 @@ func (p *RowPool) Serve(ctx context.Context, read func(context.Context) error) e
 
 // Waiting returns how many reads wait for a size class or the overdraft.
 func (p *RowPool) Waiting() int {
-	_, waiting := p.overdraft.Load() // each of them would take the overdraft
+	_, waiting := p.overdraft.Load() // a read that waits for a size class waits for the overdraft too
 	return waiting
 }
 
@@ -101,8 +103,9 @@ func (p *RowPool) classOf(n int64) *sizeClass {
 	return nil
 }
 
-// needsRoom reports whether a read of n bytes must check the process's memory. The node's budget has room for the size
-// classes, unless yielded rows have taken it.
+// needsRoom reports whether a read of n bytes must check that the process has free memory. A read that fits a size
+// class usually needn't, because the node's memory budget includes the classes. But yielded rows may occupy that
+// memory, and then only the smallest class is exempt.
 func (p *RowPool) needsRoom(n int64) bool {
 	class := p.classOf(n)
 	return class == nil || class != p.classes[0] && p.yielded.Load() > 0
@@ -113,7 +116,7 @@ func (p *RowPool) hasRoom(n int64) bool {
 	return p.opts.HasRoom == nil || p.opts.HasRoom(n+p.opts.Shared/2)
 }
 
-// awaitRoom waits until the process, which has just had no room, can grow by n bytes.
+// awaitRoom waits until the process can grow by n bytes. It pauses first, because the caller has just checked.
 func (p *RowPool) awaitRoom(ctx context.Context, n int64) error {
 	for contract.Pause(ctx, roomPause) {
 		if p.hasRoom(n) {

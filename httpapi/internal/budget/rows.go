@@ -11,10 +11,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// freeRowBytes is what a request may read without reserving it, so ordinary reads never wait. The gates bound the sum.
+// freeRowBytes is how much a request may read without a reservation, so that ordinary reads never wait. The total is
+// bounded because transport.Gate limits the number of concurrent requests.
 const freeRowBytes = 128 << 10
 
-// errMustWait ends an attempt of Read. As an overload, it doesn't count as the failure of a node.
+// errMustWait aborts an attempt of Read that lacks memory. It is an OverloadError so that it isn't mistaken for the
+// failure of a node.
 var errMustWait error = &contract.OverloadError{Reason: contract.MemoryLow, Detail: "the read must wait for memory"}
 
 // errTooLarge is the error of a read that no wait would help.
@@ -33,14 +35,15 @@ type Rows struct {
 	mu sync.Mutex // guards all below
 	// used is the sum of the charges. It is at most freeRowBytes more than reserved and yielded together.
 	used, reserved, yielded int64
-	// class has the reserved bytes. It is nil if there are none, or if they are from the overdraft.
+	// class is the size class that the reservation came from. It is nil if nothing is reserved, or if the account holds
+	// the overdraft.
 	class     *sizeClass
 	overdrawn bool
 	// refused is the reservation that the current attempt didn't get, or 0.
 	refused int64
-	// noRoom says that it was the process that lacked the memory, not the pool.
+	// noRoom is set if the last reservation failed because the process, rather than the pool, lacked memory.
 	noRoom bool
-	// alone says that no other account had yielded rows when the process was measured.
+	// alone is set if no other account held yielded rows at the last check of the process's memory.
 	alone bool
 }
 
@@ -59,10 +62,10 @@ func RowsOf(ctx context.Context) *Rows {
 
 // Read calls read with the account of ctx as its snippet.Meter. The rows stay charged until Rewind or Release.
 //
-// If memory is short, the attempt ends, and Read waits its turn and calls read again. Waiting in the middle of a read
-// would be cheaper, but the read would keep its search permit, for which the overdraft's holder may wait, and its
-// rows, with which a few waiters would fill the pool.
-// If calls are nested, the outermost one repeats.
+// If memory is short, Read aborts the attempt, waits for memory, and calls read again. If calls of Read are nested, the
+// outermost call repeats. Waiting in the middle of a read would save work, but the waiting read would keep its search
+// permit and its rows. The overdraft's holder may need that permit, and the rows of a few waiting reads would fill the
+// pool.
 func Read[T any](ctx context.Context, read func(context.Context) (T, error)) (result T, err error) {
 	r := RowsOf(ctx)
 	if r == nil || r.reading {
@@ -96,7 +99,8 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 		r.reading = true
 		err := read(metered)
 		r.reading = false
-		// The error doesn't tell of a refusal, because a read may translate it, or go on without an optional part.
+		// Ask the account whether a charge was refused. err doesn't show that reliably, because read may translate
+		// errMustWait, or ignore it and skip an optional step.
 		refused := r.takeRefusal()
 		if err == nil && refused == 0 {
 			r.Rewind(r.Used()) // gives back what was reserved ahead
@@ -105,7 +109,8 @@ func (r *Rows) read(ctx context.Context, read func(context.Context) error) error
 		r.Rewind(before)
 		if refused == 0 {
 			timedOut := errors.Is(err, snippet.ErrSlow) || errors.Is(err, context.DeadlineExceeded)
-			if timedOut && waited > time.Since(begun) { // the wait has used up the time, so the read wasn't too slow
+			if timedOut && waited > time.Since(begun) {
+				// Most of the time was spent waiting for memory, so report an overload instead of a slow read.
 				return r.pool.exhausted()
 			}
 			return err
@@ -129,9 +134,9 @@ func (r *Rows) takeRefusal() int64 {
 	return refused
 }
 
-// neverFits reports whether a refused read has filled the process by itself: the caches have given way, no other large
-// read has rows, and it needs more than an idle node has free. A smaller read may only be short of what other requests
-// hold, so it waits.
+// neverFits reports whether waiting can't help a refused read. That is the case if the process lacks memory even after
+// shrinking its caches, no other large read holds rows, and the read needs more than an idle node has free. A smaller
+// read waits instead, because it may fit once other requests finish.
 func (r *Rows) neverFits(needed int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -168,7 +173,8 @@ func (r *Rows) growLocked(needed int64) bool {
 		wanted = min(wanted, class.maxBytes)
 	}
 	r.noRoom = false
-	if !r.overdrawn && class == nil && !r.tryOverdrawLocked() { // so that no cache shrinks for a read that must wait
+	if !r.overdrawn && class == nil && !r.tryOverdrawLocked() {
+		// Give up before calling hasRoom, which may shrink the caches for a read that has to wait anyway.
 		return false
 	}
 	r.alone = p.yielded.Load() == r.yielded
@@ -183,7 +189,7 @@ func (r *Rows) growLocked(needed int64) bool {
 	return true
 }
 
-// withSpare adds what an account reserves ahead.
+// withSpare returns needed plus a margin, so that the next charges need no new reservation.
 func withSpare(needed int64) int64 { return needed + min(needed/4, maxSpareBytes) }
 
 // growthLocked returns by how much the process will grow if the reservation rises to n bytes.
@@ -215,8 +221,9 @@ func (r *Rows) tryShareLocked(n int64) bool {
 	return false
 }
 
-// await waits for what an attempt has lacked: room in the process, or else the overdraft or the most that a read may
-// take in the class for needed bytes.
+// await waits for the memory that the last attempt lacked. If the process was short of memory, it waits until the
+// process has room. Otherwise it waits for the overdraft or for a full share (maxBytes) of the size class that fits
+// needed, whichever comes first.
 func (r *Rows) await(ctx context.Context, deadline time.Time, needed int64) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -254,7 +261,8 @@ func (r *Rows) heldLocked(class *sizeClass) int64 {
 	return r.reserved
 }
 
-// moveLocked records that the account has n bytes of a class, which may be nil, and frees what it has elsewhere.
+// moveLocked records that the account holds n bytes of class, which may be nil. It releases the overdraft, and any
+// reservation in another class.
 func (r *Rows) moveLocked(class *sizeClass, n int64) {
 	if r.overdrawn {
 		r.pool.overdraft.Release(r.owner, 1)
@@ -290,7 +298,8 @@ func (r *Rows) Used() int64 {
 	return r.used
 }
 
-// Rewind lowers the charges to used, because the other rows are garbage, and gives back their memory.
+// Rewind lowers the charges to used, and releases the surplus reservation. Call it when the rows beyond used are
+// garbage.
 func (r *Rows) Rewind(used int64) {
 	if r == nil {
 		return
@@ -303,7 +312,7 @@ func (r *Rows) Rewind(used int64) {
 	}
 	needed := r.used - r.yielded - freeRowBytes
 	switch {
-	case r.reading: // an attempt keeps what it has waited for, or it might never finish
+	case r.reading: // keep the reservation during an attempt, or the read might start over forever
 	case needed <= 0:
 		r.moveLocked(nil, 0)
 	default:
@@ -325,7 +334,8 @@ func (r *Rows) Yield() {
 	if !r.overdrawn {
 		return
 	}
-	// A read that overdrew only because its class was full may not have checked yet, and such reads would pile up.
+	// If this read took the overdraft only because its class was full, it may never have checked the process's memory.
+	// Check now, or any number of such reads could yield and exhaust the memory.
 	if r.pool.classOf(r.reserved) != nil && !r.pool.hasRoom(0) {
 		return
 	}

@@ -11,8 +11,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// secondCallWindow is how long after a memory was created a call with replaces counts as the second step of the same
-// correction. An agent makes that call as soon as it has read the response of the first.
+// An agent often corrects a memory in two calls. The first stores the new text, and its response lists similar
+// memories. The second follows at once, and repeats the text with the outdated memory's id in replaces.
+// secondCallWindow is how long after a memory's creation a call with replaces counts as such a second call.
 const secondCallWindow = 10 * time.Minute
 
 // rememberCall is a call of Remember.
@@ -37,13 +38,13 @@ type version struct {
 	title   string
 	fields  fields
 	expires *wire.Time // nil: never
-	// stored is the document that has the id so far, or nil.
+	// stored is the existing document with this id, or nil.
 	stored *document
 	// saidAgain is set if stored has the same text.
 	saidAgain bool
-	// keepsLifetime is set if stored expires later than the call asks for, and expires is that time.
+	// keepsLifetime is set if stored expires later than the call asks for. expires is then the expiry of stored.
 	keepsLifetime bool
-	// inheritsLifetime is set if stored had no lifetime, and gets that of the replaced memories.
+	// inheritsLifetime is set if stored was permanent, and now gets the expiry of the replaced memories.
 	inheritsLifetime bool
 	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
 	namesake *document
@@ -60,7 +61,8 @@ func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error
 	return out, err
 }
 
-// write completes the version that the call alone describes, and writes it.
+// write completes v, which so far has only the call's arguments, from the stored memories. Then it writes v and the
+// links to v.
 func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberResult, error) {
 	replaced, err := r.lookUp(ctx, v)
 	if err != nil {
@@ -99,7 +101,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 	if err != nil {
 		return nil, err
 	}
-	if result.Replayed { // what this attempt has planned didn't happen
+	if result.Replayed { // an earlier request was applied instead of this attempt's operations
 		return r.replayed(result), nil
 	}
 	out.Owner = v.owner
@@ -110,7 +112,8 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 	return out, r.m.writeOverflow(ctx, ops[atomic:])
 }
 
-// lookUp reads the memories that the arguments name, and sets what follows for v. It returns the memories to replace.
+// lookUp reads the memories that the arguments id and replaces name, and sets v's owner, expires, stored and namesake.
+// It returns the memories to replace.
 func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []document, err error) {
 	var named, skipped []document
 	if ids := namedIDs(&r.in); len(ids) > 0 {
@@ -147,7 +150,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 	}
 	v.expires = expiry(&r.in, replaced)
 	v.stored = withID(named, r.in.ID)
-	if v.stored == nil && r.collisions[r.in.ID] { // it exists, but not for this owner
+	if v.stored == nil && r.collisions[r.in.ID] { // the id is taken by a document that this owner can't see
 		return nil, refuse(wire.CodeOwnerConflict, "id",
 			"the id %q is taken by another owner's document; choose another id, or none. "+
 				"For each owner to have its own ids, the user must create a collection with --ids per_owner", r.in.ID)
@@ -159,9 +162,9 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 	return replaced, nil
 }
 
-// identify gives a version without an id that of its duplicate, or else a new one. A duplicate gets the call's tags and
-// metadata in addition to its own, and a current one keeps a longer lifetime, except in the second call of a
-// correction.
+// identify chooses v's id if the call gives none. Usually that is a new id. If the text is already stored (see
+// duplicates.go), v takes the duplicate's id, and adds the call's tags and metadata to the duplicate's. Repeating a
+// current memory doesn't shorten its lifetime, except in the second call of a correction (see secondCallWindow).
 func (r *rememberCall) identify(ctx context.Context, v *version, replaced []document, inherited fields) error {
 	access, err := r.m.store.Access(ctx)
 	if err != nil {
@@ -185,7 +188,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	v.saidAgain = true
 	v.title = cmp.Or(known.Title, v.title)
 	v.fields, _ = userFields(known).merge(v.fields)
-	if !known.remembered { // another program's document only loses its link
+	if !known.remembered { // another program wrote the document, so it keeps its title and expiry
 		v.title = known.Title
 		v.expires = known.ExpiresAt
 		return nil
@@ -209,8 +212,9 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	return nil
 }
 
-// isFromFirstCall reports whether a memory is permanent only because the call that has just created it had no replaces
-// yet. Any other may be meant to stay, and a lifetime would delete it.
+// isFromFirstCall reports whether known seems to come from the first call of a correction (see secondCallWindow): it is
+// new, permanent, and has replaced nothing yet. Only such a memory may inherit an expiry. Any other permanent memory
+// may be meant to stay.
 func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bool, error) {
 	if known.ExpiresAt != nil || time.Since(known.CreatedAt.Time) > secondCallWindow {
 		return false, nil
@@ -219,7 +223,7 @@ func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bo
 	return len(older) == 0, err
 }
 
-// describe says in out what writing a version does to the memory that has its id.
+// describe sets the status in out, and adds notes that tell the caller how writing v changes the stored memory.
 func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.RememberResult) error {
 	switch {
 	case v.stored == nil:
@@ -257,7 +261,8 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 	if r.in.Title != "" && r.in.Title != v.title {
 		r.notes.add("it keeps its title %q", v.title)
 	}
-	// A former version becomes current again. Only the model can tell whether its successor is outdated now.
+	// If the stored memory is a former version, this write makes it current again. Only the calling agent can tell
+	// whether the memory that replaced it is now outdated, so both stay current, and the response says so.
 	current, err := r.m.current(ctx, v.stored)
 	staysCurrent := current != nil && current.ID != v.id && !slices.Contains(r.in.Replaces, current.ID)
 	if !staysCurrent {
@@ -299,12 +304,13 @@ func (v *version) lost(keepsText bool) *wire.LostParts {
 	return &lost
 }
 
-// keepsText reports whether the memory that has a version's id has the call's text already.
+// keepsText reports whether the stored memory with v's id already has the call's text.
 func (r *rememberCall) keepsText(v *version) bool {
 	return v.stored != nil && v.stored.hash == r.hashes.composed
 }
 
-// put returns the operation that writes a version, on the condition that its id is still as it was read.
+// put returns the operation that writes v. The operation fails if a document with v's id has been created or changed
+// since this attempt read it.
 func (r *rememberCall) put(ctx context.Context, v *version) (wire.Operation, error) {
 	if v.saidAgain && !v.stored.remembered {
 		notGiven := v.fields.without(r.fields.names()...)
@@ -316,7 +322,8 @@ func (r *rememberCall) put(ctx context.Context, v *version) (wire.Operation, err
 		op = conditional(wire.OpPutDoc, v.stored)
 	}
 	op.Doc = &wire.DocumentInput{Owner: v.owner, Title: v.title, Metadata: encode(metadata), ExpiresAt: v.expires}
-	// A put that doesn't change the text would leave the memory as old as it was, for searches with recency.
+	// A fact that is repeated should count as new in searches with recency. A put of the same text doesn't renew a
+	// document by itself, so set the time explicitly.
 	if r.keepsText(v) {
 		// This machine's clock may be behind the nodes'.
 		op.Doc.RenewedAt = later(&wire.Time{Time: time.Now()}, &v.stored.UpdatedAt)

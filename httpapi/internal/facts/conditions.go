@@ -11,7 +11,8 @@ import (
 // MaxTags bounds the tags that a recall asks for.
 const MaxTags = 1_000
 
-// The filters for documents with and without a link. Only the text tells whether that link still counts.
+// These filters select the documents with and without a link to a successor. A document with a link may still be
+// current, because editing its text invalidates the link (see mark.go).
 var (
 	withLink    = json.RawMessage(`{"` + replacedByField + `":{"$exists":true}}`)
 	withoutLink = json.RawMessage(`{"` + replacedByField + `":{"$exists":false}}`)
@@ -54,8 +55,9 @@ func (c *conditions) keep(doc *document) bool {
 	return inTime && c.filter.Matches(doc.Metadata)
 }
 
-// updatedSince and createdBefore are bounds for a store, which has none on the time of saving. They keep all that
-// c.saved keeps, because a text is saved between its document's creation and its last change.
+// updatedSince and createdBefore return time bounds for a query that can't filter by saved_at. Because created_at <=
+// saved_at <= updated_at, a lower bound on saved_at also holds for updated_at, and an upper bound also holds for
+// created_at. keep checks the exact bounds afterwards.
 func (c *conditions) updatedSince() *wire.Time  { return cmp.Or(c.updated.From, c.saved.From) }
 func (c *conditions) createdBefore() *wire.Time { return cmp.Or(c.created.To, c.saved.To) }
 

@@ -12,11 +12,12 @@ import (
 // document is a stored document without its snippets.
 type document struct {
 	wire.Document
-	// link is the value of replacedByField, whether it still counts or not.
+	// link is the successor's id from replacedByField. It is set even if an edit of the text has invalidated the link.
 	link  string
 	saved wire.Time
 
-	// memory.inspect sets these. A document with a link is inspected when it is read, so former is always valid.
+	// memory.inspect sets the following fields. former can be used without calling inspect, because memory.page
+	// inspects every document that has a link.
 	hash       string
 	remembered bool
 	former     bool
@@ -63,7 +64,7 @@ type memory struct {
 	loaded map[snippet.Key]*document
 	// followed counts the documents that were read because a link led to them.
 	followed int
-	// maxLinks and maxFollowed are the constants of these names, unless the call is content with less.
+	// maxLinks and maxFollowed default to the constants of the same names. AddSimilar lowers them.
 	maxLinks, maxFollowed int
 }
 
@@ -151,8 +152,9 @@ func (m *memory) beginning(ctx context.Context, doc *document) (wire.Fact, error
 	return doc.fact(0, texts[0]), nil
 }
 
-// changeable returns the documents of a listing that a call may change. If ids are per owner and neither the call nor
-// its token has an owner, those are the ownerless ones, and skipped has the rest.
+// changeable lists documents, and returns in docs the ones that the call may change, which is usually all of them. If
+// ids are per owner and neither the call nor its token names an owner, the call may change only ownerless documents.
+// The other documents are returned in skipped.
 func (m *memory) changeable(ctx context.Context, q Query) (docs, skipped []document, err error) {
 	docs, err = m.list(ctx, q)
 	if err != nil || q.Owner != nil {
@@ -174,7 +176,7 @@ func keyOf(id string, owner *wire.Owner) snippet.Key {
 	return snippet.KeyOf(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
 }
 
-// byOwner returns a query for each owner of these keys, because a query can name only one.
+// byOwner groups keys into one query per owner, because the ids of a query can't each have their own owner.
 func byOwner(keys []snippet.Key) (queries []Query) {
 	position := map[snippet.Owner]int{}
 	for _, key := range keys {

@@ -16,12 +16,12 @@ import (
 // A duplicate is a memory with the same owner and text, and with metadata that doesn't conflict. "Allergic to
 // penicillin." about Ana is no duplicate of the same text about Ben.
 
-// maxCollisions is how many derived ids a call tries in vain before it takes a random one. An id stays taken if its
-// memory is overwritten with another text, and an agent may do that over and over.
+// maxCollisions is how many derived ids (see newID) a call may find taken before it uses a random id. A derived id
+// stays taken when its memory is overwritten with another text, and an agent may do that any number of times.
 const maxCollisions = 8
 
-// withText returns the owner's memories that have the call's text. It hashes their texts too, because another program
-// may have edited one without changing its metadata.
+// withText returns the owner's memories that have the call's text. It finds them by the hash in their metadata, and
+// then hashes the stored texts, because another program may have edited a text without updating that hash.
 func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner, access Access) ([]document, error) {
 	filter := fields{hashField: fields{"$in": r.hashes.all()}}
 	if len(r.in.Replaces) <= 1 { // the call may undo the replacement of another program's document
@@ -47,7 +47,7 @@ func (r *rememberCall) withText(ctx context.Context, owner *wire.Owner, access A
 	return same, nil
 }
 
-// duplicate returns the one of the memories with the call's text that the call means, or nil if it means a new one.
+// duplicate returns the memory in sameText that the call repeats, or nil if the call states a new fact.
 func (r *rememberCall) duplicate(
 	ctx context.Context, sameText, replaced []document, inherited fields,
 ) (*document, error) {
@@ -70,7 +70,8 @@ func (r *rememberCall) duplicate(
 			return doc, nil
 		}
 	}
-	// The candidates conflict with what the call would inherit. That is normal among the versions of one memory.
+	// Every candidate's metadata conflicts with the metadata inherited from the replaced memories. Accept a candidate
+	// from the same history anyway, because versions of one memory normally differ.
 	for _, doc := range candidates {
 		related, err := r.isVersionOf(ctx, doc, replaced)
 		if err != nil || related {
@@ -80,14 +81,16 @@ func (r *rememberCall) duplicate(
 	if len(candidates) == 0 || candidates[0].former {
 		return itself, nil
 	}
-	// It may be the correction, with "city": "Lyon" for "Porto", or another fact, with "person": "Ben" for "Ana".
+	// The call is ambiguous. The candidate may be the correction ("city": "Lyon" instead of "Porto"), or an unrelated
+	// fact ("person": "Ben" instead of "Ana").
 	_, conflicts := userFields(candidates[0]).merge(inherited)
 	return nil, refuse(wire.CodeInvalidField, "metadata",
 		"nothing was stored: the memory %q has this text, but other values for %q than the memory "+
 			"to replace. Call again with the right values in metadata", candidates[0].ID, conflicts)
 }
 
-// compareFit orders duplicates, the best first: a current one, then the one whose fields differ least from the wanted.
+// compareFit sorts the best duplicate first. Current memories come before former versions. Ties go to the memory that
+// lacks the fewest of the wanted fields, and then to the memory with the fewest fields.
 func compareFit(a, b *document, wanted fields) int {
 	if a.former != b.former {
 		if !a.former {
@@ -99,7 +102,7 @@ func compareFit(a, b *document, wanted fields) int {
 	return cmp.Or(cmp.Compare(missing(a), missing(b)), cmp.Compare(len(userFields(a)), len(userFields(b))))
 }
 
-// isVersionOf reports whether a memory is a former version of one of the replaced, or has replaced one already.
+// isVersionOf reports whether doc is a former version or the direct successor of any memory in replaced.
 func (r *rememberCall) isVersionOf(ctx context.Context, doc *document, replaced []document) (bool, error) {
 	if slices.ContainsFunc(replaced, func(old document) bool { return old.former && old.link == doc.ID }) {
 		return true, nil
@@ -116,8 +119,8 @@ func (r *rememberCall) newID(sameText []document, access Access) string {
 	}
 	var secret []byte
 	if !access.IDsPerOwner {
-		// With global ids, any writer can tell that an id is taken. If it could derive the ids of other owners' texts,
-		// it could confirm a guess of such a text.
+		// With global ids, any writer can find out whether an id is taken. Without a secret in the hash, a writer could
+		// guess another owner's text, derive its id, and so confirm the guess.
 		secret = []byte(access.Token)
 	}
 	const customVersion = 8 // RFC 9562, section 5.8

@@ -1,6 +1,7 @@
 // Package facts has the rules of an agent's memory: storing a fact that replaces others, finding similar facts,
 // searching what is current, and forgetting a fact with its former versions. It needs only the listings, searches and
-// conditional batches of a Store. A node runs it on its own state, and package fallback over HTTP for older nodes.
+// conditional batches of a Store. A node runs it on its own state, and package fallback runs it over HTTP for older
+// nodes. "A memory" and "a fact" mean the same in this package.
 //
 //   - remember.go, recall.go and forget.go have the three calls.
 //   - attempt.go has the steps by which remember decides what to write.
@@ -35,8 +36,8 @@ type Store interface {
 	// ErrConflict.
 	Texts(ctx context.Context, doc *wire.Document, n int) iter.Seq2[string, error]
 	Search(ctx context.Context, in wire.SearchInput) (*wire.SearchResult, error)
-	// Write applies operations atomically, and passes its error through WriteError. The commit is the one write of an
-	// attempt that a retry of the request must not apply again.
+	// Write applies operations atomically, and passes its error through WriteError. commit marks the main write of an
+	// attempt, which a retry of the request must not apply again. Only a very long history needs further writes.
 	Write(ctx context.Context, ops []wire.Operation, commit bool) (Written, error)
 }
 
@@ -46,7 +47,7 @@ type savedTimer interface {
 	SavedAt(i int) wire.Time
 }
 
-// Access describes the caller, and what an id means to it.
+// Access describes the caller's token and request, and whether the collection's ids are per owner.
 type Access struct {
 	IDsPerOwner bool
 	// OneOwner is set if the token sees only one owner's documents, even if a query names no owner.
@@ -60,19 +61,20 @@ type Access struct {
 // Query selects documents: by IDs, or else by the other conditions.
 type Query struct {
 	Owner                       *wire.Owner  // nil: everybody's
-	Owners                      []wire.Owner // those of a recall, in place of Owner
+	Owners                      []wire.Owner // replaces Owner in a recall for several owners
 	IDs                         []string
 	Filter                      json.RawMessage
 	UpdatedSince, UpdatedBefore *wire.Time
 	Newest                      bool // the last changed first
-	BySaved                     bool // the time of saving stands in for the last change, also in the bounds
+	BySaved                     bool // Newest and the two time bounds use saved_at instead of updated_at
 	Limit                       int
 	Cursor                      string
 }
 
 // Written is what a write reports.
 type Written struct {
-	// Stored and Deleted have the documents in the order of the operations. Unless it replays, a store may omit them.
+	// Stored and Deleted have the documents in the order of the operations. A Store must fill them if Replayed is set,
+	// and may leave them empty otherwise.
 	Stored, Deleted []wire.Document
 	// Replayed is set if the result, or the refusal, is that of an earlier request with the same idempotency key.
 	Replayed bool
@@ -91,7 +93,7 @@ func refuse(code wire.Code, field, format string, args ...any) error {
 	return &Error{Code: code, Field: field, Detail: fmt.Sprintf(format, args...)}
 }
 
-// invalid returns the error of a field of the input. The text goes on after the field's name.
+// invalid returns the error for an invalid input field. The message is the field's name followed by the formatted text.
 func invalid(field, format string, args ...any) error {
 	return refuse(wire.CodeInvalidField, field, field+" "+format, args...)
 }

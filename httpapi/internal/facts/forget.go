@@ -8,8 +8,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Forget deletes current facts with their former versions, and former versions alone. Given the id of a fact
-// that a plain deletion has removed, it deletes the former versions that stayed.
+// Forget deletes facts by id. A current fact is deleted together with its former versions. The id of a former version
+// deletes only that version. If an ordinary document deletion has already removed a fact, its id deletes the former
+// versions that were left behind.
 func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResult, error) {
 	ids, err := distinctIDs("ids", in.IDs, snippet.MaxPage)
 	if err != nil {
@@ -106,11 +107,12 @@ func (m *memory) deletedSuccessors(ctx context.Context, owner *wire.Owner, missi
 // deletion is what a call of Forget changes.
 type deletion struct {
 	deleted []document
-	kept    []document // these only lose their links
+	kept    []document // documents that are unlinked from the history instead of deleted
 	ops     []wire.Operation
 }
 
-// planDeletion returns the deletion of the named documents, and of the history of those that are current or gone.
+// planDeletion plans to delete the named documents, the history of each named document that is current, and the history
+// of the already deleted facts in gone.
 func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d deletion, _ error) {
 	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
 	history, foreign, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
@@ -141,8 +143,9 @@ func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d de
 	return d, nil
 }
 
-// commitDeletion applies the operations of a deletion. The commit begins with the request's first id even if
-// no document has it, so that a retry finds it: see replay.go.
+// commitDeletion applies the operations of a deletion. The committing batch begins with an operation on firstID, the
+// request's first id, even if no such document exists. That routes every retry to the shard that has stored the first
+// result (see replay.go).
 func (m *memory) commitDeletion(
 	ctx context.Context, ops []wire.Operation, owner *wire.Owner, firstID string,
 ) (Written, error) {
@@ -169,8 +172,8 @@ func (m *memory) commitDeletion(
 	return m.store.Write(ctx, commit, true)
 }
 
-// bypass returns the operations that link the predecessors of some former versions to the next version that stays.
-// Without them, forgetting the current version later would miss the history behind the gap.
+// bypass returns the operations that close the gaps which deleting the doomed former versions leaves in a history. If A
+// links to B, B links to C, and B is deleted, then A is linked to C. Otherwise forgetting C later would miss A.
 func (m *memory) bypass(ctx context.Context, doomed []document) ([]wire.Operation, error) {
 	older, err := m.predecessors(ctx, doomed)
 	if err != nil {
@@ -182,7 +185,7 @@ func (m *memory) bypass(ctx context.Context, doomed []document) ([]wire.Operatio
 			continue
 		}
 		successor := doc.link
-		for range doomed { // the bound ends a cycle
+		for range doomed { // bounded, because links may form a cycle
 			next := findDocument(doomed, successor, doc.Owner)
 			if next == nil {
 				break

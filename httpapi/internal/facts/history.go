@@ -11,20 +11,22 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A memory that another one has replaced stays as a former version: its metadata has the id of its successor. The
-// versions of a memory form a tree, whose root is the current one. The calls keep four invariants:
+// A replaced memory stays as a former version. Its metadata has a link, which is the id of its successor. The versions
+// of a memory form a tree, whose root is the current version. The calls keep four invariants (mark.go defines
+// "remembered" and "note"):
 //
 //   - All versions have the same owner.
 //   - No remembered version outlives its successor, so history expires with its memory.
-//   - A note's successor lives as long as the current version, because the note is current again without it.
-//   - The write that adds a link also removes that of its target, so concurrent calls form no cycle.
+//   - A note links to a version that lives as long as the current version, because the note becomes current again when
+//     its successor is gone.
+//   - The write that links A to B also removes B's own link, so concurrent calls can't form a cycle.
 //
-// Other programs can write and delete the same documents, so a link may lead nowhere, or form a cycle.
+// Other programs can write and delete the same documents, so a link may still lead nowhere, or form a cycle.
 
 const (
 	// maxLinks is how many links are followed from one former version. The bound also ends a cycle.
 	maxLinks = 1_000
-	// maxFollowed is how many documents one call reads in all because links lead to them.
+	// maxFollowed bounds the total number of documents that one call reads by following links.
 	maxFollowed = 4_000
 )
 
@@ -58,7 +60,7 @@ func (m *memory) currentID(ctx context.Context, doc *document) (string, error) {
 // linksTo returns the filter for the documents that have a link to one of these ids.
 func linksTo(ids []string) []byte { return encode(fields{replacedByField: fields{"$in": ids}}) }
 
-// predecessors returns the documents that have a link to one of these, also if their text has changed since.
+// predecessors returns the documents that link to any of docs, even if an edit of their text has invalidated the link.
 func (m *memory) predecessors(ctx context.Context, docs []document) ([]document, error) {
 	var found []document
 	for chunk := range slices.Chunk(docs, snippet.MaxPage) {
@@ -71,7 +73,7 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 			if err != nil {
 				return nil, err
 			}
-			// The filter also matches a list that has the id, which is no link.
+			// The filter also matches if the field is an array that contains the id. An array is not a link.
 			unrelated := func(d document) bool { return !slices.Contains(group.IDs, d.link) }
 			found = append(found, slices.DeleteFunc(ownedBy(group.Owner, listed), unrelated)...)
 		}
@@ -79,9 +81,10 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 	return found, nil
 }
 
-// formerVersions returns the history of some memories, without themselves. own has the versions that end with their
-// successors, and foreign those whose text another program has written or changed. The search is breadth-first, so
-// each version comes after its successor. It goes on behind a former version only if descend says so.
+// formerVersions returns the documents that link to docs, directly or indirectly. own has the versions that remember
+// wrote, which are deleted and expire with their successors. foreign has the documents whose text another program has
+// written or changed. The search is breadth-first, so each version comes after its successor. It visits the
+// predecessors of a former version only if descend returns true for that version.
 func (m *memory) formerVersions(
 	ctx context.Context, docs []document, descend func(*document) bool,
 ) (own, foreign []document, err error) {
@@ -100,7 +103,7 @@ func (m *memory) formerVersions(
 				continue
 			}
 			visited[doc.key()] = true
-			if doc.former && descend(&doc) { // what a current one has replaced is its own history
+			if doc.former && descend(&doc) { // a document that is current again has a separate history
 				docs = append(docs, doc)
 			}
 			if doc.former && doc.remembered {
@@ -129,7 +132,7 @@ func later(first, second *wire.Time) *wire.Time {
 	return first
 }
 
-// shownExpiry returns an expiry for a note.
+// shownExpiry formats an expiry for a remark in the response.
 func shownExpiry(expiry *wire.Time) string {
 	if expiry == nil {
 		return "never"
@@ -171,7 +174,7 @@ func (r *rememberCall) link(
 				}
 				ops = append(ops, copied...)
 				shortened = outlives(old.ExpiresAt, v.expires)
-			case !old.former: // a former version is named to undo its replacement
+			case !old.former: // a former version may name itself in replaces, to become current again
 				r.notes.add("a memory can't replace itself, so it stays current")
 			}
 			continue
@@ -186,8 +189,9 @@ func (r *rememberCall) link(
 				return nil, err
 			}
 			linked = append(linked, old)
-		case current == v.id: // the call is a repetition
-		case slices.Contains(r.in.Replaces, current): // it joins the history together with its current version
+		case current == v.id: // v has already replaced old
+		case slices.Contains(r.in.Replaces, current):
+			// The call also replaces old's current version, so old needs no new link.
 		default:
 			return nil, refuse(wire.CodeRevisionMismatch, "replaces",
 				"nothing was stored, because %q has already been replaced by %q. "+
@@ -244,15 +248,16 @@ func (r *rememberCall) copyToHistory(ctx context.Context, v *version) ([]wire.Op
 		Owner: old.Owner, Title: old.Title, Content: texts, Metadata: encode(metadata),
 		CreatedAt: &old.CreatedAt, ExpiresAt: expiry,
 	}}
-	// The put alone would look like an import. The patch makes the replacement the copy's last change, as it is for any
-	// other former version.
+	// A put with created_at looks like an import, so the copy would get an old saved_at. The patch sets saved_at to the
+	// time of the replacement, as for any other former version.
 	hash := encode(fields{hashField: old.hash}) // so that the copy is forgotten with its successor
 	mark := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
 	return []wire.Operation{put, mark}, nil
 }
 
-// checkReplaceable returns an error for a chat or a file. A long memory is about one topic and can be replaced, but the
-// model may have seen only one of its passages, so a note says how many are hidden.
+// checkReplaceable returns an error if old is a chat or a file (see isRecord). A long remembered text is about one
+// topic, so it can be replaced. But the agent may have seen only one of its passages, so a remark says how many
+// passages the replacement hides.
 func checkReplaceable(old *document, remarks *notes) error {
 	if isRecord(old) {
 		return refuse(wire.CodeInvalidField, "replaces",
@@ -275,7 +280,8 @@ func (r *rememberCall) expireHistory(
 	if v.expires == nil || onlySaidAgain {
 		return nil, nil
 	}
-	// The versions behind one that expires early enough do so too. A note limits no lifetime.
+	// If a remembered version expires no later than v, so do its predecessors, and the search can stop there. A note
+	// doesn't limit the lifetime of its predecessors, so the search continues past a note.
 	mayHideLonger := func(doc *document) bool { return !doc.remembered || outlives(doc.ExpiresAt, v.expires) }
 	history, _, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
 	if err != nil {
@@ -290,7 +296,7 @@ func (r *rememberCall) expireHistory(
 	return ops, nil
 }
 
-// roots returns the memories whose former versions become those of v.
+// roots returns the memories whose histories v takes over: linked, and the stored document with v's id.
 func (v *version) roots(linked []document) []document {
 	if v.stored == nil {
 		return linked
@@ -298,7 +304,8 @@ func (v *version) roots(linked []document) []document {
 	return append(slices.Clip(linked), *v.stored)
 }
 
-// relinkNotes returns the operations that link the notes in v's history to v, if their successors expire before it.
+// relinkNotes returns the operations that link a note in v's history directly to v if the note's successor expires
+// before v. Otherwise the outdated note would become current again when that successor expires.
 func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
 	roots := v.roots(linked)
 	earliest := v.expires
@@ -316,7 +323,8 @@ func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []doc
 		return nil, err
 	}
 	hasNotes := len(anyNote.Items) > 0 || anyNote.NextCursor != ""
-	// Notes are linked only to versions that have so far lived as long as their current one.
+	// A note's successor lives as long as the current version. So no note links to a version that expires before all
+	// roots, and the search can stop at such a version.
 	mayHaveNotes := func(doc *document) bool { return hasNotes && !outlives(earliest, doc.ExpiresAt) }
 	own, foreign, err := r.m.formerVersions(ctx, roots, mayHaveNotes)
 	if err != nil {
@@ -335,8 +343,9 @@ func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []doc
 	return ops, nil
 }
 
-// unlinkNotes returns the operations that keep a new memory from hiding the notes that an earlier one with its id has
-// replaced. A text that is remembered again after it has expired gets the same id.
+// unlinkNotes returns the operations that remove stale links to the id of a new memory. Suppose a memory replaces a
+// note and then expires, so that the note is current again. If the same text is remembered later, it gets the same id,
+// and the note's old link would hide the note again.
 func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
 	if v.stored != nil {
 		return nil, nil
@@ -361,13 +370,15 @@ func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []doc
 	return ops, nil
 }
 
-// restoreHistory returns the operations that give the former versions of a restored memory the lifetimes back that its
-// replacement has shortened. None gets a longer one than its successor.
+// restoreHistory handles a former version v that becomes current again. Replacing v may have shortened the lifetimes of
+// v's own former versions. The returned operations restore those lifetimes, except that no version outlives its
+// successor.
 func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
 	if v.stored == nil || !v.stored.former {
 		return nil, nil
 	}
-	// A replacement that has spared a remembered version has also spared those behind it, which expire no later.
+	// If the replacement didn't shorten a remembered version's lifetime, the search can stop there: the version's
+	// predecessors expire no later, so they weren't shortened either.
 	mayHideShortened := func(doc *document) bool { return !doc.remembered || outlives(ownExpiry(doc), doc.ExpiresAt) }
 	history, _, err := r.m.formerVersions(ctx, []document{*v.stored}, mayHideShortened)
 	if err != nil {
@@ -384,7 +395,8 @@ func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []
 			expiry = own
 		}
 		expiries[doc.ID] = expiry
-		// A batch can change a document only once at its revision.
+		// Skip the documents in linked, which the batch already changes. A second operation would fail its revision
+		// check.
 		if outlives(expiry, doc.ExpiresAt) && withID(linked, doc.ID) == nil {
 			ops = append(ops, linkUntil(doc.link, &doc, expiry))
 		}

@@ -10,17 +10,19 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Metadata stays on a document when its text is edited or appended to. So what the metadata says about a text counts
-// only while the text has the hash that is stored with it:
+// A document keeps its metadata when its text is edited or appended to. So each mark in the metadata includes a hash of
+// the text, and is valid only while the text has that hash:
 //
-//   - A document is a former version while it has the text that was replaced. With any other text it is current.
-//   - A document is remembered while it has the text that remember wrote. No other is deleted, or given a shorter
-//     life, as part of a history.
-//   - That shorter life ends with the text too. The state machine sees to that, in fsm/formerversion.go.
+//   - A document is a "former version" while it has the text that was replaced. With any other text it is current.
+//   - A document is "remembered" while it has the text that remember wrote. Only remembered documents are deleted, or
+//     get an earlier expiry, along with their successor.
+//   - When the text changes, the state machine also undoes that earlier expiry (fsm/formerversion.go).
 //
-// A note is a document that isn't remembered. It can outlive its successor, and is a former version only as long as
-// that exists. No write marks an expiry, so each read looks for the successor. That needs the flag needsSuccessorField:
-// a program that doesn't set it doesn't relink notes either, so the successor may have one of its own that still lives.
+// A "note" is a document that isn't remembered, such as one that a user has put. A replaced note can outlive its
+// successor, and then becomes current again. Nothing is written at the moment when the successor expires, so each read
+// checks whether the successor exists. Reads check only notes that have the flag needsSuccessorField. A program that
+// doesn't set the flag doesn't relink notes either (see relinkNotes), so a newer version may exist although the note's
+// direct successor is gone.
 
 // inspect reads a document's text, and sets the fields that depend on it.
 func (m *memory) inspect(ctx context.Context, doc *document) error {
@@ -55,7 +57,8 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	return nil
 }
 
-// releaseNotes makes those of some inspected documents current that are notes whose successor is gone.
+// releaseNotes marks each note in docs as current if its successor no longer exists. The documents with links must have
+// been inspected. It writes nothing.
 func (m *memory) releaseNotes(ctx context.Context, docs []document) error {
 	var keys []snippet.Key
 	for _, doc := range docs {
@@ -108,7 +111,7 @@ func linkTo(successor string, doc *document) wire.Operation {
 	return patch(doc, fields{replacedByField: successor, replacedTextField: mark})
 }
 
-// linkUntil is linkTo that also gives the document an expiry, and records its own.
+// linkUntil is like linkTo, but also sets the document's expiry. It records the original expiry in the metadata.
 func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operation {
 	op := patch(doc, markUntil(successor, doc, expiry))
 	op.Patch.ExpiresAt.Never = true
@@ -128,7 +131,7 @@ func markUntil(successor string, doc *document, expiry *wire.Time) fields {
 	}
 }
 
-// unixMs returns an expiry as replacedTextField has it; 0 for never.
+// unixMs converts an expiry to the form in replacedTextField: Unix milliseconds, or 0 for never.
 func unixMs(expiry *wire.Time) int64 {
 	if expiry == nil {
 		return 0
@@ -157,9 +160,9 @@ func unlink(doc *document, others fields) wire.Operation {
 	return patch(doc, metadata)
 }
 
-// isRecord reports whether an inspected document is a chat or a file of several passages. It can't be replaced: a
-// search shows one passage, and an id doesn't say which of them is outdated. The hash protects only later text, and
-// this protects the passages that are there already.
+// isRecord reports whether an inspected document has several passages that remember didn't write, as a chat or a file
+// does. Such a document can't be replaced: the agent has seen one outdated passage in a search, but the replacement
+// would hide all passages. The hash in the mark doesn't help here, because it only detects later edits.
 func isRecord(doc *document) bool { return hasPassages(doc) && !doc.remembered }
 
 // hasPassages reports whether a search result shows only a part of a document.

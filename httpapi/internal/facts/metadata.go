@@ -17,17 +17,20 @@ const (
 	hashField = "text_sha256"
 	// replacedByField marks a former version, and has the id of its successor. See history.go.
 	replacedByField = "_snipdb_replaced_by"
-	// replacedTextField says which text was replaced: {"sha256": its hash, "by": the successor's id}. The id ties it to
-	// its link, because programs that don't know the field copy it, or leave it beside another link. See mark.go.
+	// replacedTextField records which text was replaced: {"sha256": the text's hash, "by": the successor's id}. The
+	// field is valid only if "by" equals replacedByField, because a program that doesn't know the field may copy it, or
+	// change the link without updating it. See mark.go.
 	replacedTextField = "_snipdb_replaced_text"
-	// needsSuccessorField is true within replacedTextField for a note, which is current again without its successor.
+	// needsSuccessorField is a flag inside replacedTextField. It marks a note (see mark.go), which becomes current
+	// again when its successor is gone.
 	needsSuccessorField = "needs_successor"
 )
 
 var (
-	// reservedFields are neither shown to a model nor taken from it.
+	// reservedFields are left out of results, and a caller can't set them.
 	reservedFields = []string{hashField, replacedByField, replacedTextField}
-	// originFields say which file a document is from. A sync would delete another document that had a copy of them.
+	// originFields say which file a document came from. They must not be copied to another document, because the next
+	// sync of that file would delete that document as stale.
 	originFields = []string{"_import", "_upload", "_upload_by"}
 	// fileFields describe an imported file. Other documents may have fields of their own with these names.
 	fileFields = []string{"path", "format", "converted_from"}
@@ -83,8 +86,8 @@ func (f fields) without(names ...string) fields {
 	return rest
 }
 
-// merge returns the fields of both, and the names of those on which they conflict. These keep the value of f. Tags
-// never conflict, because a memory can have any number of them.
+// merge returns the union of f and other, and the names of the fields whose values conflict. A conflicting field keeps
+// its value from f. Tags never conflict, because a memory can have any number of them.
 func (f fields) merge(other fields) (merged fields, conflicts []string) {
 	merged = f.without()
 	for _, name := range other.names() {
@@ -108,8 +111,8 @@ func (f fields) agreesWith(other fields) bool {
 	return len(conflicts) == 0
 }
 
-// mergeValues returns a value that says what both say; ok is false if they conflict. As in a filter, null is the same
-// as a missing field.
+// mergeValues combines two values, merging objects recursively. ok is false if the values conflict. As in a filter,
+// null is the same as a missing field.
 func mergeValues(a, b any) (merged any, ok bool) {
 	if a == nil {
 		return b, true

@@ -73,7 +73,7 @@ func (r *recallCall) add(ctx context.Context, doc *document, f wire.Fact) (err e
 		f.CurrentID, err = r.m.currentID(ctx, doc)
 	}
 	if r.in.MaxTextBytes > 0 {
-		f.Text = strings.Clone(prefix(f.Text, r.in.MaxTextBytes)) // the copy lets go of the rest
+		f.Text = strings.Clone(prefix(f.Text, r.in.MaxTextBytes)) // cloned so that the full text can be freed
 	}
 	r.bytes += len(f.Text) + len(f.Metadata)
 	r.out.Facts = append(r.out.Facts, f)
@@ -120,14 +120,15 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	return nil
 }
 
-// listNewest lists the most recently changed facts. Once it has enough, it reads on until it meets another, so that a
-// complete list has no cursor.
+// listNewest lists the most recently changed facts. After reaching the limit, it looks ahead for one more fact, so that
+// the last page is returned without a cursor.
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
 		Owner: r.in.Owner, Owners: r.in.Owners, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
 		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
 	}
-	if r.in.BySaved { // the store bounds only the time of the order, and excludes checks the other
+	if r.in.BySaved {
+		// The store can bound only the time by which it sorts. r.excludes checks the bounds on updated_at.
 		q.BySaved = true
 		q.UpdatedSince = r.in.SavedSince
 		q.UpdatedBefore = r.in.SavedBefore

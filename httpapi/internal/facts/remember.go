@@ -72,8 +72,8 @@ func namedIDs(in *wire.RememberInput) []string {
 	return append([]string{in.ID}, in.Replaces...)
 }
 
-// givenFields returns the metadata and the tags as one object. A field with a reserved name is renamed, so that it
-// neither hides the memory nor is lost.
+// givenFields returns the call's metadata and tags as one object. A field with a reserved name gets the prefix "user_".
+// That keeps its value, but stops it from acting as a mark, such as a link that would hide the memory.
 func givenFields(in *wire.RememberInput, remarks *notes) fields {
 	f := decodeFields(in.Metadata)
 	for _, reserved := range reservedFields {
@@ -97,7 +97,8 @@ func givenFields(in *wire.RememberInput, remarks *notes) fields {
 	return f.without(reservedFields...)
 }
 
-// expiry returns when the memory expires; nil: never. Without days, that is when the last of the replaced would have.
+// expiry returns when the new memory expires, or nil for never. If the call gives no days, the memory inherits the
+// latest expiry among the replaced memories.
 func expiry(in *wire.RememberInput, replaced []document) *wire.Time {
 	switch {
 	case in.Days > maxDays:

@@ -9,15 +9,16 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A retried request reads what its first attempt has written: the id is taken, or the fact is gone. Its true result is
-// the one that is stored under its idempotency key, which only a write returns. Keys are stored per shard, and a write
-// goes to the shard of its first operation, so all attempts begin with the same document.
+// When a client retries a request that was already applied, the retry sees the request's own effects: the id is taken,
+// or the fact is gone. The correct response is the result stored under the idempotency key, and only a write can fetch
+// that result. Each shard stores its own keys, and a write goes to the shard of its first operation. So the writes of
+// all attempts must begin with the same document.
 
 // noRevision is a revision that no document has.
 const noRevision = math.MaxInt64
 
-// replayOr returns the result of an earlier request with the same idempotency key, or else the refusal. It asks
-// with a put whose condition can't hold.
+// replayOr returns the result of an earlier request with the same idempotency key. If there was no such request, it
+// returns refusal. To fetch the result without changing anything, it sends a put whose condition always fails.
 func (r *rememberCall) replayOr(ctx context.Context, v *version, refusal error) (*wire.RememberResult, error) {
 	access, err := r.m.store.Access(ctx)
 	if err != nil {
@@ -55,7 +56,7 @@ func replayedDeletion(written Written) (d deletion) {
 		d.deleted = append(d.deleted, document{Document: doc})
 	}
 	for _, doc := range written.Stored {
-		if linkIn(doc.Metadata) == "" { // the others were linked to another successor
+		if linkIn(doc.Metadata) == "" { // a document that still has a link was only relinked by bypass
 			d.kept = append(d.kept, document{Document: doc})
 		}
 	}

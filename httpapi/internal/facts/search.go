@@ -15,7 +15,7 @@ import (
 // not "Priya moved to Bristol". So former versions are ranked with all others, and the hits are then collapsed: a
 // current fact takes the best rank of any of its versions.
 
-// spareHits is how many hits the first search fetches beyond twice the limit, for those that collapse.
+// The first search fetches 2*limit + spareHits hits, because the hits of several versions may collapse into one fact.
 const spareHits = 10
 
 // match is a hit, and the document for which it counts.
@@ -24,8 +24,8 @@ type match struct {
 	doc *document
 }
 
-// matches yields the hits in order, each with its document. With follow, that is the current version, and a hit that
-// has none is left out. Documents are read only as far as the loop goes.
+// matches yields the hits in order, each with its document. If follow is set, it yields the document's current version
+// instead, and skips hits without a current version. Documents are read lazily, a page at a time.
 func (m *memory) matches(ctx context.Context, hits []wire.Hit, follow bool) iter.Seq2[match, error] {
 	return func(yield func(match, error) bool) {
 		for page := range slices.Chunk(hits, pageDocuments) {
@@ -51,7 +51,8 @@ func (m *memory) matches(ctx context.Context, hits []wire.Hit, follow bool) iter
 	}
 }
 
-// factOf returns a match as a result. A successor has the text of its own best hit, or else its first snippet.
+// factOf converts a match to a fact. If the hit was on a former version, the fact shows text of the current version:
+// its best snippet among hits, or else its first snippet.
 func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wire.Fact, err error) {
 	doc := found.doc
 	if found.hit.ID == doc.ID {
@@ -67,15 +68,18 @@ func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wi
 	return f, err
 }
 
-// search runs the searches of plan in turn. A later one is needed only if an earlier one has used up all hits that a
-// search can have, so whatever it adds ranks lower.
+// search runs the searches of plan in order. Usually the first is enough. The next, narrower search runs if the
+// previous search reached snippet.MaxHits or had only unusable hits. So the facts that it adds rank below the facts
+// already found.
 func (r *recallCall) search(ctx context.Context) error {
 	plan, err := r.plan(ctx)
 	if err != nil {
 		return err
 	}
 	if r.in.SavedSince != nil && r.in.CreatedSince == nil {
-		// An import has changed all of its documents, so old texts may use up the hits of the other searches.
+		// The planned searches approximate saved_since by updated_since. Imported documents have a recent updated_at
+		// even if they were saved long ago, so they may fill all hits. Add a search by created_since, which excludes
+		// them.
 		created := plan[len(plan)-1]
 		created.CreatedSince = r.in.SavedSince
 		plan = append(plan, created)
@@ -85,7 +89,7 @@ func (r *recallCall) search(ctx context.Context) error {
 		if err != nil || r.out.More {
 			return err
 		}
-		// If no hit has counted, the narrower search may still correct a typo, or warn of a field of the filter.
+		// If all hits were discarded, try the narrower search too. It may correct a typo, or warn about a filter field.
 		onlyUseless := hits > 0 && len(r.out.Facts) == 0
 		if hits < snippet.MaxHits && !onlyUseless {
 			return nil
@@ -131,16 +135,16 @@ func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	if len(links.Items) == 0 && links.NextCursor == "" {
 		return []wire.SearchInput{asked}, nil
 	}
-	// A former version needn't meet the conditions that its successor does. A filter can say so, but the bounds on
-	// time can't, so they are only checked afterwards.
+	// The conditions apply to the current version, so the wide search must also find former versions that don't meet
+	// them. The filter expresses that with $or. The time bounds can't, so they are checked after the search.
 	if asked.Filter != nil {
 		wide.Filter = encode(fields{"$or": []json.RawMessage{asked.Filter, withLink}})
 	}
 	return []wire.SearchInput{wide, asked, narrow}, nil
 }
 
-// collect adds the matches of a search, and returns the number of its hits. While too few count, it asks for more
-// (iterative deepening).
+// collect runs a search, adds its matches to the result, and returns the number of hits. While too few hits yield
+// facts, it repeats the search with a higher limit (iterative deepening).
 func (r *recallCall) collect(ctx context.Context, request wire.SearchInput) (hits int, err error) {
 	for depth := 2*r.limit + spareHits; ; depth *= 8 {
 		request.Limit = new(min(depth, snippet.MaxHits))
@@ -159,12 +163,13 @@ func (r *recallCall) collect(ctx context.Context, request wire.SearchInput) (hit
 	}
 }
 
-// describe copies what a search says about itself.
+// describe copies a search's diagnostics, such as corrections and warnings, into the result.
 func (r *recallCall) describe(found *wire.SearchResult) {
 	r.out.Unembedded = found.Unembedded
 	r.out.Corrections = found.Corrections
 	r.out.Understood = found.Understood
-	// A search warns of a field that no document has, but the link's is not the caller's mistake.
+	// A search warns if its filter names a field that no document has. Drop that warning for replacedByField, which
+	// plan has added to the caller's filter.
 	aboutLink := func(warning string) bool { return strings.Contains(warning, replacedByField) }
 	r.out.Warning = strings.Join(slices.DeleteFunc(strings.Split(found.Warning, "; "), aboutLink), "; ")
 }

@@ -16,12 +16,13 @@ import (
 const (
 	// similarMemories is how many neighbours remember offers at most.
 	similarMemories = 3
-	// similarRelevance is the lowest relevance of a neighbour. An offer costs only tokens, so it includes weak hits.
+	// similarRelevance is the lowest relevance of a neighbour. It is low enough to include weak hits, because a
+	// needless suggestion only costs the agent a few tokens.
 	similarRelevance = 0.4
-	// similarQueryBytes is how much of a long text is searched for. A model reads about as much.
+	// similarQueryBytes is how much of a long text is used as the query. An embedding model reads about that much.
 	similarQueryBytes = 1_000
-	// similarHits is how many hits the neighbours are chosen from. A search can leave out neither chats and
-	// files nor the documents that have an owner.
+	// similarHits is how many hits the neighbours are chosen from. Many hits may be discarded, because a search can't
+	// exclude chats and files, and can't be restricted to ownerless documents.
 	similarHits = 100
 	// similarLinks and similarFollowed replace maxLinks and maxFollowed. A fact's own former versions are usually its
 	// nearest hits, and following them all would read its whole history with each replacement.
@@ -29,8 +30,8 @@ const (
 	similarFollowed = 32
 )
 
-// AddSimilar completes the result of Remember with the owner's current facts that are nearest to its text. The fact is
-// stored, so a failure is only a note, in the words of explain.
+// AddSimilar adds to the result of Remember the owner's current facts that are most similar to text. The new fact is
+// already stored, so a failed search is only reported in out.Notes. explain formats the error for that report.
 func AddSimilar(ctx context.Context, s Store, text string, out *wire.RememberResult, explain func(error) string) {
 	m := newMemory(s)
 	m.maxLinks = similarLinks
@@ -47,7 +48,8 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 		GroupBy:   "document",
 		Limit:     new(similarHits),
 		Highlight: true,
-		// The text is no question. Its names and dates are what an outdated fact shares with it, or differs in.
+		// The text is a statement, so its names and dates must be matched as ordinary words. They are what an outdated
+		// fact shares with the text, or differs in.
 		Understand: new(false),
 		Typos:      new(false),
 		Rerank:     new(false),

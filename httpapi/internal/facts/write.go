@@ -16,7 +16,7 @@ import (
 // concurrency control: they read, write on the condition that nothing has changed, and otherwise start over.
 
 const (
-	// conflictTimeout is how long a call starts over while others keep changing its memories.
+	// conflictTimeout is how long a call keeps retrying while other writers change the memories that it has read.
 	conflictTimeout = 10 * time.Second
 	// maxConflictPause bounds the exponential backoff between two attempts.
 	maxConflictPause = 100 * time.Millisecond
@@ -68,7 +68,8 @@ func (m *memory) writeOverflow(ctx context.Context, ops []wire.Operation) error 
 	return nil
 }
 
-// WriteError returns the error for Store.Write, given its code. If a condition has failed, the call starts over.
+// WriteError converts the error of a write, whose API code is code, to the error that Store.Write must return. A failed
+// condition becomes ErrConflict, which makes the call start over.
 func WriteError(code wire.Code, err error) error {
 	switch code {
 	case wire.CodeRevisionMismatch, wire.CodeNotFound:

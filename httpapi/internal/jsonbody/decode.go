@@ -80,7 +80,8 @@ func (o *Optional[T]) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 // ErrType is the error of DecodeField for a value of the wrong type.
 var ErrType = errors.New("jsonbody: the field has another type")
 
-// DecodeField decodes a field that Decode has kept as JSON because it may have several types. The limit has its name.
+// DecodeField decodes a field that Decode has kept as raw JSON because it may have several types. limit.Name must be
+// the field's name.
 func DecodeField(ctx context.Context, raw []byte, into any, limit Limit) error {
 	refusal, err := unmarshal(ctx, limit.Name, raw, into, []Limit{limit})
 	if refusal == nil && err != nil {

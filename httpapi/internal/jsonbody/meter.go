@@ -21,16 +21,16 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Three bytes of JSON can decode to a struct of hundreds. So the decoder shows each value to a meter first, which
-// charges it to the request's account, and ends lists that are too long. It goes by the value's Go type, so a new route
-// or field is covered without any code of its own.
+// Three bytes of JSON, such as "{},", can decode to a struct of hundreds of bytes. So the decoder passes each value to
+// a meter first. The meter charges the request's account, and refuses lists that are too long. The charge depends on
+// the value's Go type, so a new route or field needs no code of its own.
 
-// Limit bounds the lists that have a name, at any depth. It is checked every checkEvery items, so the caller must
-// still check the exact length.
+// Limit bounds the length of every list whose field is called Name, at any depth. It is checked only every checkEvery
+// items, so the caller must still check the exact length.
 type Limit struct {
 	Name string
 	Max  int
-	// Code is that of the error; empty: invalid_field.
+	// Code is the error code for a list that is too long. The default is invalid_field.
 	Code wire.Code
 }
 
@@ -41,7 +41,7 @@ const (
 	// maxDepth bounds the nesting of recursive types, because each level takes kilobytes of stack. The deepest valid
 	// body, a filter of Qdrant's, has about 70 levels.
 	maxDepth = 256
-	// shortRawBytes is the length up to which undecoded JSON is too short for its parsing to matter.
+	// shortRawBytes is the length up to which raw JSON is not charged, because parsing it takes little memory.
 	shortRawBytes = 1 << 10
 	// maxRawMembers is the most members that are ever parsed at once, because metadata of over 1 MiB is refused unread.
 	maxRawMembers = 1 << 20 / len(`"":0,`)
@@ -50,10 +50,10 @@ const (
 // These are the bytes that values take besides their Go types and their texts.
 const (
 	allocationBytes = 16  // rounding up to a size class
-	snippetBytes    = 256 // its part of the command, with its hash
-	numberBytes     = 12  // of a vector: a float32 as decoded, as normalized and in the command
-	stagedBytes     = 32  // a number beyond the first log entry, which is also staged and assembled again
-	memberBytes     = 112 // of metadata, while its members are sorted
+	snippetBytes    = 256 // a snippet's part of the command, with its hash
+	numberBytes     = 12  // a vector's number: a float32 as decoded, as normalized and in the command
+	stagedBytes     = 32  // replaces numberBytes once the vectors exceed one log entry, and must be staged
+	memberBytes     = 112 // a member of a metadata object, while the members are sorted
 )
 
 // FilterBytes estimates the memory that one of snipdb's filters takes while it is parsed and used.
@@ -79,13 +79,13 @@ type meter struct {
 	ctx     context.Context // unmarshalers have no parameter for it
 	account *budget.Account
 	limits  []Limit
-	// root is the name of the text, if it is a field of the body.
+	// root is the field's name if a single field is decoded, and "" for a whole body.
 	root string
 	// texts is set within a list of texts, each of which becomes a snippet.
 	texts bool
-	// pointee says that the next value is the target of the previous one.
+	// pointee is set after a pointer was visited. The next visit is for the value that it points to.
 	pointee bool
-	// members is the most members that undecoded JSON has had so far.
+	// members is the largest number of object members in any raw JSON value so far.
 	members int
 	// numbers counts the numbers of all vectors so far.
 	numbers int
@@ -164,7 +164,7 @@ func (m *meter) expired() error {
 	return apierr.New(wire.CodeTimeout, "", "the deadline passed while the body was decoded; send less at once")
 }
 
-// checkLength returns an error if the current list, of which so many items have been read, is too long.
+// checkLength returns an error if the current list exceeds its Limit. items is the number of items read so far.
 func (m *meter) checkLength(d *jsontext.Decoder, items int) error {
 	list := d.StackPointer().Parent()
 	name := cmp.Or(list.LastToken(), m.root)
@@ -209,7 +209,7 @@ func (m *meter) decodeVector(d *jsontext.Decoder, into *wire.Floats) error {
 	return into.UnmarshalJSON(raw)
 }
 
-// decodeRaw copies JSON that is parsed later, a filter or metadata, and charges for that.
+// decodeRaw copies a filter or metadata as raw JSON, and charges for the memory that parsing it will take later.
 func (m *meter) decodeRaw(d *jsontext.Decoder, into *[]byte) error {
 	raw, err := d.ReadValue()
 	if err != nil {

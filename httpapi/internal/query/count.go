@@ -11,12 +11,13 @@ import (
 // Counter is a view that can count with the filter index.
 type Counter interface {
 	View
-	// Count returns nil, nil if it can't.
+	// Count returns nil, nil if the filter index can't answer the query.
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 }
 
-// Count counts documents, and groups them by a field unless that is empty. Without the filter index it lists them, and
-// stops after half of the request's remaining time, or at too many groups; then exact is false.
+// Count counts documents, grouped by field unless field is empty. It normally uses the filter index. If the index can't
+// answer, Count lists the documents instead. That listing stops early, with exact set to false, after half of the
+// request's remaining time or when there are too many groups.
 func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string) (
 	count *snippet.Count, exact bool, err error,
 ) {
@@ -74,7 +75,7 @@ func MostFrequent(
 			part.Number *= 2
 			continue
 		}
-		count.Partition = nil // so that it takes the groups of earlier partitions
+		count.Partition = nil // so that count accepts the groups of earlier partitions
 		count.Merge(0, best.Groups())
 		groups := count.Groups()
 		best = &snippet.Count{}

@@ -11,27 +11,31 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Vectors of two models rank by chance. Whoever notices that a search would compare them returns
-// contract.ErrOtherModel: the embedder, the coordinator of the shards, or this file. The search then uses its words.
+// Comparing vectors of two different models gives a random ranking. The embedder, the coordinator of the shards and
+// this file each return contract.ErrOtherModel if they notice that a search would do so. The search then falls back to
+// a text search.
 
 var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOtherModel)
 
-// errSwitched makes a search start over in a linearizable state, because a switch to a new model has overtaken it or
-// one of its nodes.
+// errSwitched makes a search start over with a linearizable read. It means that the collection may have switched to a
+// new model during the search, or that one of the nodes hasn't applied the switch yet.
 var errSwitched = errors.New("the collection has switched to another model")
 
-// maySwitch reports whether a second attempt may embed its text with another model. c is nil if it wasn't read. Other
-// nodes may be on the other side of a switch, and a shard without a recorded model learns it from the first attempt.
+// maySwitch reports whether a search that has met another model's vectors is worth repeating, because a second attempt
+// may embed the query with a different model. That can happen if other nodes apply a model switch earlier or later than
+// this node, or if this shard has no recorded model and learns it from the first attempt. c is nil if the collection
+// wasn't read.
 func maySwitch(c *snippet.Collection) bool {
 	return c == nil || c.Changing() || c.Generation != 0 || c.Embedded == 0 || c.Model == ""
 }
 
-// StandIns serve a collection with whichever embedder has the model of its vectors.
+// StandIns find a stand-in for a collection whose own embedder now has a different model. A stand-in is another
+// embedder that has the model of the stored vectors.
 type StandIns interface {
 	WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection
 }
 
-// WithStandIn returns a collection with the name of the embedder that serves it. embedders and c may be nil.
+// WithStandIn returns c, or a copy of c whose Embedder is the stand-in if c needs one. embedders and c may be nil.
 func WithStandIn(ctx context.Context, embedders StandIns, c *snippet.Collection) *snippet.Collection {
 	if embedders != nil && c != nil {
 		return embedders.WithStandIn(ctx, c)
@@ -39,7 +43,8 @@ func WithStandIn(ctx context.Context, embedders StandIns, c *snippet.Collection)
 	return c
 }
 
-// generationWarning tells a client that has sent a vector during a change of the model what that was compared with.
+// generationWarning returns the warning for a search with the client's own vector during a model change, or "". The
+// warning says whether the vector was compared with the old or the new model's vectors.
 func generationWarning(c *snippet.Collection, v snippet.Vector) string {
 	if c == nil {
 		return ""
@@ -53,8 +58,8 @@ func generationWarning(c *snippet.Collection, v snippet.Vector) string {
 	return ""
 }
 
-// NewDimensionNote continues an error that ends with the dimension of a collection, which may be nil. It is empty
-// unless the collection is changing to a model with another one.
+// NewDimensionNote returns a suffix such as ", or 768 for its new model" for an error message that ends with c's
+// dimension. It returns "" unless c is changing to a model with a different dimension. c may be nil.
 func NewDimensionNote(c *snippet.Collection) string {
 	if c == nil || !c.Changing() || c.Next.Dimension == c.Dimension {
 		return ""
@@ -62,7 +67,7 @@ func NewDimensionNote(c *snippet.Collection) string {
 	return fmt.Sprintf(", or %d for its new model", c.Next.Dimension)
 }
 
-// withNewDimension adds NewDimensionNote to the error, or nil, of a search, if that is about the dimension.
+// withNewDimension appends NewDimensionNote to a dimension error. It returns any other err, including nil, unchanged.
 func withNewDimension(err error, c *snippet.Collection) error {
 	wrong, ok := errors.AsType[*snippet.DimensionError](err)
 	if note := NewDimensionNote(c); ok && note != "" {
@@ -74,10 +79,12 @@ func withNewDimension(err error, c *snippet.Collection) error {
 // hasOldVectors reports whether a collection that is being embedded again still has vectors to drop in this shard.
 func hasOldVectors(c *snippet.Collection) bool { return c.StaleBelow > 0 && c.Embedded > 0 }
 
-// confirmModel takes the error, or nil, of a search whose text was embedded for coll. It returns a wrapped
-// contract.ErrOtherModel instead if the search may have met other vectors: it has read a later state than coll's.
+// confirmModel checks, after a search, that the collection still has the model with which the query was embedded. The
+// search reads a later state than coll, so the model may have changed in between. If so, confirmModel returns a wrapped
+// contract.ErrOtherModel. Otherwise it returns searchErr, which may be nil.
 func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, searchErr error) error {
-	if errors.As(searchErr, new(*snippet.DimensionError)) { // the vector has the dimension of coll
+	if errors.As(searchErr, new(*snippet.DimensionError)) {
+		// The vector fitted coll, so the stored vectors must be different.
 		return fmt.Errorf("%w, which have another dimension", contract.ErrOtherModel)
 	}
 	if searchErr != nil {
@@ -95,8 +102,9 @@ func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, s
 	return nil
 }
 
-// fallBackOnWords changes a search whose text has no usable vector, and returns the warning. A search by vector fails
-// instead if its embedder has, because a retry may succeed, or if words can't answer it.
+// fallBackOnWords turns a search whose query has no usable vector into a text search, and returns the warning. In the
+// mode vector, it returns an error instead in two cases: the embedder has failed, so that a retry may succeed, or a
+// text search can't answer the request.
 func fallBackOnWords(coll *snippet.Collection, q *snippet.Search, cause error) (warning string, err error) {
 	if q.Mode == snippet.ByVector {
 		wordsWillDo := coll.Analyzer != snippet.AnalyzerNone && q.MinSimilarity == nil

@@ -91,7 +91,7 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 	return result, nil
 }
 
-// attempt embeds the text of a valid search, and runs it. If it may be repeated, the error may be errSwitched.
+// attempt embeds the text of a valid search, and runs the search. It returns errSwitched only if mayRepeat is set.
 func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, mayRepeat bool) (Result, error) {
 	coll, err := s.settings(ctx, &r, q)
 	if err != nil {

@@ -6,7 +6,7 @@
 //   - input.go: NewSearch turns the body of a search into a snippet.Search.
 //   - search.go: Searcher.Search has the steps of a search in order. speakers.go makes the query's vector, and
 //     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.
-//   - othermodel.go: the search by words that replaces one among vectors of another model.
+//   - othermodel.go: the fallback to a text search if the stored vectors are from another model.
 //   - embed.go: vectors of texts, for Julep's API.
 //
 // # A new field of a document
@@ -78,7 +78,8 @@ func CollectionAt(ctx context.Context, b Viewer, name string, level contract.Lev
 	return v.Collection(name)
 }
 
-// Documents reads a page of documents, and charges it to the request. A wrong query is an error of its parameter.
+// Documents reads a page of documents, and charges it to the request. If q is invalid, the error names the URL
+// parameter at fault.
 func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) (*snippet.ListPage, error) {
 	page, err := budget.Read(ctx, func(ctx context.Context) (*snippet.ListPage, error) {
 		return v.Documents(ctx, coll.ID, q)

@@ -27,7 +27,7 @@ type StreamReader struct {
 	// mu guards idle, blocked and answered. It also makes it one step to check for the end and set a new deadline.
 	// Otherwise a reader could overwrite the deadline with which Finish interrupts it.
 	mu sync.Mutex
-	// blocked is set during a read of Read.
+	// blocked is set while Read waits for the request's body.
 	blocked bool
 	// answered is set when the last result is written, or the client is gone.
 	answered bool
@@ -103,7 +103,7 @@ func (d *StreamReader) Idle() time.Duration {
 	return d.idle
 }
 
-// ShortenIdle lowers the time that a read may wait, also for one that is waiting.
+// ShortenIdle lowers the time that a read may wait. It also applies to a read that is already waiting.
 func (d *StreamReader) ShortenIdle(idle time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -113,8 +113,8 @@ func (d *StreamReader) ShortenIdle(idle time.Duration) {
 	}
 }
 
-// rest ends a read. In HTTP/2 it clears the deadline, which would close the body even while nobody reads. That happens
-// whenever the lines wait for the node.
+// rest is called after each read. In HTTP/2 it clears the read deadline, because an expired deadline closes the body
+// even if no read is in progress. Such pauses between reads occur whenever an import's lines wait for the node.
 func (d *StreamReader) rest() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -16,8 +16,8 @@ import (
 // Gate bounds the requests of one class. Up to limit are served at once, up to
 // room wait in a queue, and the rest is refused immediately. Owners share both fairly.
 //
-// A slow client holds its permit for minutes, so being first in the queue is not enough. An owner with few permits
-// therefore gets one of a reserve beyond the limit, which an owner who is alone can't use.
+// A slow client holds its permit for minutes, so a fair queue is not enough. There is also a reserve of
+// permits beyond the limit, for owners who hold few permits. A single busy owner can't use the reserve.
 //
 // A request that has waited longer than wait is refused, but at most one for each
 // request that is served: a refusal costs a large part of what a small write costs,

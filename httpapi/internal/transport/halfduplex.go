@@ -14,17 +14,18 @@ import (
 // do the opposite, and send no more until it has a response. HTTP/1 doesn't say which of them the peer is, so the
 // response to a streamed request is held back until its body has arrived, or the peer seems to wait for it.
 
-// Hold says when a response begins although its request hasn't ended.
+// Hold says how long a response is held back while the request's body is still arriving.
 type Hold int
 
 const (
-	// HoldNothing begins it at once.
+	// HoldNothing begins the response at once.
 	HoldNothing Hold = iota
-	// HoldBriefly begins it when the waits for the peer add up to a delay, or after maxDelays of them.
+	// HoldBriefly begins the response when the waits for the peer add up to the delay given to NewHeldBody, and at the
+	// latest after maxDelays times that delay.
 	HoldBriefly
-	// HoldUntilPause begins it when nothing has arrived for that delay.
+	// HoldUntilPause begins the response when nothing has arrived for the length of the delay.
 	HoldUntilPause
-	// HoldUntilEnd doesn't begin it.
+	// HoldUntilEnd begins the response only when the body has ended.
 	HoldUntilEnd
 )
 
@@ -38,7 +39,8 @@ func HoldFor(r *http.Request, summaryOnly bool) Hold {
 	has := func(name string) bool { return r.Header.Get(name) != "" }
 	proxied := r.Close || slices.ContainsFunc(proxyHeaders, has)
 	complete := r.ContentLength >= 0 // the sender has the whole body already
-	// A client that names a timeout, as the Go client does, gives up without results. It resumes if a proxy stalls.
+	// A client that sends a timeout, as the Go client does, gives up if no results arrive, so its response can't be
+	// held for long. If the early response stalls a proxy, that client resumes the import.
 	patient := !has(wire.HeaderTimeout)
 	switch {
 	case r.ProtoMajor > 1: // always full duplex
@@ -49,7 +51,7 @@ func HoldFor(r *http.Request, summaryOnly bool) Hold {
 		return HoldNothing
 	case summaryOnly, proxied && complete:
 		return HoldUntilPause
-	case complete && patient: // nginx's default since 1.29.7, which no header tells from a client
+	case complete && patient: // nginx's default since 1.29.7; its headers look like a direct client's
 		return HoldUntilPause
 	}
 	return HoldBriefly
@@ -61,16 +63,17 @@ type HeldBody struct {
 	hold    Hold
 	delay   time.Duration // how long the next read may wait
 	release func()
-	timer   *time.Timer // of HoldBriefly
+	timer   *time.Timer // set only for HoldBriefly
 
-	// ahead has the pieces that were read ahead. It is closed after the last, and then aheadErr is set.
+	// ahead has the pieces that were read ahead. It is closed after the last piece. Only then may Read use aheadErr.
 	ahead    chan []byte
 	aheadErr error
-	piece    []byte // the rest of the current one
+	piece    []byte // the unread rest of the current piece
 }
 
-// The sizes of the pieces that are read ahead. If they are smaller on average than a TCP segment, reading ahead waits
-// for Read.
+// A piece that is read ahead has at most largePiece bytes. The channel is sized for pieces of smallPiece bytes, a
+// little less than a TCP segment. If the pieces are smaller on average, the channel fills, and reading ahead waits for
+// Read.
 const (
 	smallPiece = 1 << 10
 	largePiece = 64 << 10

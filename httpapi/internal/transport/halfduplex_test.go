@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// slowSource is an endless body, each read of which takes that long.
+// slowSource is an endless body. Its value is how long each read takes.
 type slowSource time.Duration
 
 func (s slowSource) Read(p []byte) (int, error) {

@@ -20,13 +20,13 @@ const (
 	// lingerPiece must arrive within lingerIdle.
 	lingerPiece = 8 << 10
 	lingerIdle  = time.Second
-	// lingerIdleHTTP2 takes its place in HTTP/2. Go's client stops sending at an error without ending its body, and
-	// then waits that long for the end of the response.
+	// lingerIdleHTTP2 replaces lingerIdle in HTTP/2. It is short because Go's client stops sending at an error without
+	// ending its body, and so has to wait this long for the end of the response.
 	lingerIdleHTTP2 = 100 * time.Millisecond
 )
 
-// Linger reads the rest of the body after a response with that status. By then the request holds only
-// its connection. It stops when running ends.
+// Linger discards the rest of the request's body after the response, whose status code is status. By then the request
+// holds only its connection. Linger stops when the context running ends.
 func Linger(running context.Context, w http.ResponseWriter, r *http.Request, status int) {
 	if r.ContentLength == 0 || r.ProtoMajor > 1 && status < http.StatusBadRequest {
 		return

@@ -35,12 +35,13 @@ func NewMemory(bytes int64, wait time.Duration, m *Metrics) *Memory {
 	}
 }
 
-// NewPool returns the part of the budget that is for what bodies become, on a node with a memory limit of so many
-// bytes. It is apart from the bodies' own, so that a long filter doesn't make the node refuse small requests unread.
+// NewPool returns the pool for what is decoded and built from request bodies. limit is the node's memory limit in
+// bytes. The pool is separate from the memory for the raw bodies, so that a long filter doesn't make the node refuse
+// small requests before reading them.
 func (m *Memory) NewPool(shared, limit int64, hasRoom func(bytes int64) bool, maxWait time.Duration) *budget.Pool {
 	return budget.NewPool(budget.Options{
 		Shared:    shared,
-		Overdraft: limit / 8 * 5, // the caches give way to it
+		Overdraft: limit / 8 * 5, // the caches shrink to make room for it
 		MaxWait:   maxWait,
 		HasRoom:   hasRoom,
 		Observe:   m.metrics.bodyBytes.Add,

@@ -53,8 +53,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-// MemoryGauge returns the gauge of the requests' memory. All callers with the same registry share one, because the pool
-// for other shards' reads is older than the server. reg may be nil.
+// MemoryGauge returns the gauge of the requests' memory. All callers with the same registry get the same gauge, because
+// httpapi.MeterPeerReads needs it before the server exists. reg may be nil.
 func MemoryGauge(reg prometheus.Registerer) prometheus.Gauge {
 	gauge := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "body_memory_bytes",
@@ -68,7 +68,7 @@ func MemoryGauge(reg prometheus.Registerer) prometheus.Gauge {
 		return registered.ExistingCollector.(prometheus.Gauge)
 	}
 	if err != nil {
-		panic(err) // like promauto, for a name that another metric has
+		panic(err) // another metric has this name; promauto would panic too
 	}
 	return gauge
 }

@@ -82,7 +82,7 @@ func (o *Operation) unembedded(
 	return waiting, coll.LatestEmbedder() != "", nil
 }
 
-// OldModels tell whether the old model of a changing collection works.
+// OldModels report whether a collection's old model still works during a model change.
 type OldModels interface {
 	Serves(c *snippet.Collection) bool
 	OldModelOutage(c *snippet.Collection) error
@@ -108,7 +108,8 @@ func (w *Writer) oldModelWarning(ctx context.Context, coll *snippet.Collection) 
 	return ""
 }
 
-// OldModelWarning is oldModelWarning for a collection in the node's local state. It is "" if that can't be read.
+// OldModelWarning reads a collection from the node's local state, and returns its oldModelWarning. It returns "" if the
+// collection can't be read.
 func (w *Writer) OldModelWarning(ctx context.Context, collection string) string {
 	coll, err := query.CollectionAt(ctx, w.node, collection, contract.Local)
 	if err != nil || coll == nil {
@@ -134,8 +135,8 @@ type writtenTexts struct {
 	retitled bool
 }
 
-// embedded reports whether each of the texts has its vector or is gone. With waitingWillDo, that may be the vector of
-// a model that doesn't serve yet.
+// embedded reports whether each of the texts has its vector or is gone. If waitingWillDo is set, a vector of the new
+// model counts too, although searches don't use that model until the switch.
 func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32, waitingWillDo bool) (bool, error) {
 	doc, err := query.Document(v, coll, w.key)
 	if err != nil {

@@ -46,8 +46,9 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 		return false, nil // the keys are the ids in both kinds of collections
 	}
 	if len(mutations[0].GetDeleteDocuments().GetIds()) > 0 && w.opts.Sharded() {
-		// Until all shards have command.CatalogLevel, the router leaves out the keys that it doesn't find, so no state
-		// machine would see that they are wrong.
+		// A wrong guess is normally caught by the state machine. But until all shards have command.CatalogLevel, the
+		// router drops the keys that it doesn't find, so no state machine would see them. Read the newest state
+		// instead.
 		coll, err := query.CollectionAt(ctx, w.node, p.collection, contract.Linearizable)
 		return coll != nil && coll.IDsPerOwner, err
 	}

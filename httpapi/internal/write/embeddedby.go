@@ -157,7 +157,8 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			}
 			continue
 		}
-		// An owner's claim is never trusted, because it would make any data free of quota.
+		// A token for one owner may not claim that an embedder made a vector. Such vectors don't count toward the
+		// quota, so the owner could store any data for free.
 		trusted := o.Scope.IsZero() && !v.edited()
 		switch {
 		case !hasEmbedder:
@@ -187,7 +188,7 @@ func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
 			slots[v.snippet] = v
 		}
 	}
-	if len(slots) == 0 || !o.Scope.IsZero() { // an owner's claim isn't trusted anyway
+	if len(slots) == 0 || !o.Scope.IsZero() { // a token for one owner can't mark vectors as an embedder's anyway
 		return nil
 	}
 	titles := map[snippet.Key]string{} // as they are after the mutations so far

@@ -54,7 +54,8 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 		return nil
 	}
 	if coll.Changing() && put.GetEmbedder() == coll.Next.Embedder {
-		// A program repeats the setting. An inferred dimension would be wrong if a cancellation came first.
+		// The request names the embedder that the collection is already changing to. Drop an inferred dimension, which
+		// would be wrong if the change were cancelled before this command is applied.
 		if p.vectors.infersDimension(put) {
 			put.Dimension = nil
 		}
@@ -75,7 +76,8 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	changed := *coll
 	changed.Embedder = put.GetEmbedder()
 	keepsEmbedder := changed.Embedder == coll.Embedder
-	if keepsEmbedder { // a program repeats the setting, whose name may belong to a new model by now
+	if keepsEmbedder {
+		// The request repeats the current embedder. That name may have a new model by now, so check the stand-in.
 		changed.Embedder = query.WithStandIn(ctx, o.w.opts.Embedders, coll).Embedder
 	}
 	clientSentDimension := !p.vectors.infersDimension(put)

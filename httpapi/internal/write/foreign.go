@@ -15,16 +15,18 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A client's vectors needn't name their model, and another model with the embedder's dimension ranks by chance. So when
-// such vectors meet an embedder, in an import or a change of the collection, a few of their texts are embedded and
-// compared. The result is only a warning: the client may have embedded other text, or search by its own vectors.
+// A client needn't say which model made its vectors. If that model differs from the embedder's but has the same
+// dimension, searches rank at random without any error. So when an import or a change of the collection combines such
+// vectors with an embedder, a few of their texts are embedded again, and the vectors are compared. A mismatch is only a
+// warning, because the client may have embedded different text, or may search with its own vectors.
 
 const (
 	// sampleTexts is how many texts are embedded for one request.
 	sampleTexts = 5
 	// compareTimeout bounds how long the comparison delays the response to a write that has been applied.
 	compareTimeout = 3 * time.Second
-	// comparePause is how long imports skip the comparison after a timeout, or each of their requests would wait.
+	// comparePause is how long imports skip the comparison after it has timed out. Otherwise a slow embedder would
+	// delay every request of an import.
 	comparePause = time.Minute
 )
 
@@ -34,12 +36,14 @@ type Comparer interface {
 		bool, error)
 }
 
-// Sample has the shortest texts among some with a client's vector. They cost least, and no model has truncated them.
-// Those that name no model come first. It is safe for concurrent use.
+// Sample keeps up to sampleTexts texts that came with a client's vector. It prefers texts whose vector names no model,
+// and then short texts, which are cheapest to embed and least likely to have been truncated by a model. It is safe for
+// concurrent use.
 type Sample struct {
 	mu    sync.Mutex // guards texts
 	texts []sampledText
-	// stored marks a sample of a collection. missed is set if that has vectors, but the sampled documents have none.
+	// stored is set if the sample comes from stored documents instead of a request. missed is set if the collection has
+	// vectors, but the sampled documents have none.
 	stored, missed bool
 }
 
@@ -64,7 +68,8 @@ func (s *Sample) add(text sampledText) {
 
 // Add samples the documents of a proposal that has been applied.
 func (s *Sample) Add(p *Proposal) {
-	if len(p.vectors.slots) == 0 || p.Vectors.OtherModel > 0 { // the response says already that the model is another
+	if len(p.vectors.slots) == 0 || p.Vectors.OtherModel > 0 {
+		// No vectors, or the response already reports another model.
 		return
 	}
 	for _, m := range mutationsOf(p.command) {
@@ -100,8 +105,9 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 	return sample, nil
 }
 
-// CompareVectors returns a warning unless the collection's embedder, if it has one, reproduces the vectors of a sample
-// to which nothing is added any more. The warning has no figures, so that clients show it once for many requests.
+// CompareVectors embeds the sample's texts with the collection's embedder, if there is one. It returns a warning if the
+// vectors differ from the client's, or can't be compared. Nothing may be added to the sample during the call. The
+// warning contains no counts, so that it is the same for many requests, and clients show it only once.
 func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
 	switch {
 	case o.w.opts.Comparer == nil, sample == nil:

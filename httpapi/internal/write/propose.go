@@ -21,7 +21,8 @@ type Proposal struct {
 	vectors    vectors
 	// local is the collection in this node's state, once an attempt to submit the command has found it there.
 	local *snippet.Collection
-	// stored has some of the clients' vectors in a collection that the command gives another embedder, or is nil.
+	// stored is a sample of the collection's client-made vectors if the command changes the embedder, and otherwise
+	// nil.
 	stored *Sample
 	// Vectors says what Submit has done with vectors that it could not simply take.
 	Vectors wire.VectorReport
@@ -147,8 +148,9 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 	}
 }
 
-// refuseSavedAt blames saved_at if a shard is too old for a command that has it, and returns other errors as they are.
-// Clients would retry the shard's refusal until their deadline, although they can do without that time.
+// refuseSavedAt turns the error of a shard whose format level is too low into an error about the field saved_at, if the
+// command has that field. Other errors are returned unchanged. Clients would retry the original error until their
+// deadline, although they could send the write without saved_at.
 func refuseSavedAt(c *command.Command, err error) error {
 	hasSavedAt := func(m *command.Mutation) bool {
 		patch := m.GetPatchDocument()

@@ -14,19 +14,19 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Every command of every API passes record, so no deletion is missing from the log output.
+// The commands of all APIs go through Operation.record, so the audit log misses no deletion.
 
 // OwnerCounts has a number of documents for each owner.
 type OwnerCounts map[snippet.Owner]int
 
-// record tells the request's activity what a command has done. result and err are those of its proposal.
+// record reports a command's changes to the request's Activity. result and err are the outcome of proposing cmd.
 func (o *Operation) record(cmd *command.Command, result *command.Result, err error) {
 	unknown := err != nil && contract.Outcome(err) != contract.OutcomeNotApplied
 	if o.Activity == nil || !unknown && !result.GetOutcome().Applied() {
 		return
 	}
 	mutations := mutationsOf(cmd)
-	if result.GetReplayed() && o.Found != nil { // the earlier request has found other documents
+	if result.GetReplayed() && o.Found != nil { // the result is an earlier request's, which Found doesn't describe
 		o.Found = nil
 	}
 	for i, m := range mutations {
@@ -99,7 +99,8 @@ func (o *Operation) actionOf(m *command.Mutation, r *command.Result) (action str
 	return "", false
 }
 
-// documentsOf returns how many documents of each owner a mutation has changed or, without a result, has named.
+// documentsOf returns how many documents of each owner a mutation has changed. If the result r is nil, it counts the
+// documents that the mutation names.
 func (o *Operation) documentsOf(m *command.Mutation, scope snippet.Owner, r *command.Result) OwnerCounts {
 	owner := m.NamedOwner(scope)
 	switch op := m.GetOp().(type) {
@@ -122,8 +123,9 @@ func (o *Operation) documentsOf(m *command.Mutation, scope snippet.Owner, r *com
 	return OwnerCounts{cmp.Or(OwnerOf(r.GetDocument().GetOwner()), owner): 1}
 }
 
-// share divides a result's number of documents among the owners that were found. It is exact unless another write came
-// in between. What is left goes to the owner rest.
+// share divides total, the number of documents that a command changed, among the owners. Each owner gets at most its
+// count in found, and any remainder goes to the owner rest. The shares are exact unless another write came between the
+// count and the command.
 func (found OwnerCounts) share(total int, rest snippet.Owner) OwnerCounts {
 	shares := OwnerCounts{}
 	for owner, n := range found {
@@ -143,7 +145,7 @@ func (found OwnerCounts) share(total int, rest snippet.Owner) OwnerCounts {
 func (o *Operation) FindOwners(ctx context.Context, ids []string) {
 	const (
 		page  = 50              // with the largest metadata, 3 MiB
-		limit = 2 * time.Second // a shard may be down that the deletion doesn't need
+		limit = 2 * time.Second // don't wait long for a shard that is down; the deletion may not need it
 	)
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(query.HalfTime(ctx)), limit))
 	defer cancel()

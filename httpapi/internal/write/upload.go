@@ -131,7 +131,7 @@ type upload struct {
 	quotas     map[snippet.Owner]quotaRefusals
 	// overQuota has the documents that a quota has kept out.
 	overQuota []*importer.Document
-	// forcedIDs has, with File.ForceOwner, the ids of the documents for which the file names an owner.
+	// forcedIDs has the ids of the documents for which the file names an owner. It is set only with File.ForceOwner.
 	forcedIDs []snippet.Key
 	// overruled counts the stored documents that have another owner than the uploader.
 	overruled int
@@ -191,7 +191,8 @@ func (u *upload) parse(ctx context.Context) error {
 		first := &u.items[i].Document.First
 		u.addForcedID(first)
 		first.Owner = cmp.Or(first.Owner, f.Owner)
-		// The rows of the first step may all lack their vectors. One with a model may be an embedder's.
+		// Look for client-made vectors in the whole file, because the first batch may have none. A vector that names
+		// its model doesn't count here, because an embedder may have made it.
 		if s := first.Snippets; len(s) > 0 && s[0].Model == "" && len(s[0].Vector)+len(s[0].VectorBase64) > 0 {
 			o.ownVectors = true
 		}

@@ -80,9 +80,9 @@ func reencode(value any) json.RawMessage {
 	return out.Bytes()
 }
 
-// checkForcedIDs refuses a file such as a colleague's export, whose documents can't get the request's owner because
-// ids are global and the originals exist. The state machine protects those originals anyway. The check only keeps the
-// rest of such a file from being stored.
+// checkForcedIDs refuses an upload with force_owner if ids are global and one of the file's ids belongs to somebody
+// else, as when a user uploads a colleague's export. The state machine would refuse those documents anyway. This check
+// keeps the rest of the file from being stored without them.
 func (u *upload) checkForcedIDs(ctx context.Context) error {
 	if u.options.IDsPerOwner {
 		return nil
@@ -110,7 +110,7 @@ func (u *upload) addForcedID(doc *wire.DocumentInput) {
 	}
 }
 
-// noteOverruled tells a caller who has named an owner that the file has named others.
+// noteOverruled adds a note to the response if the file gave documents a different owner than the request did.
 func (u *upload) noteOverruled() {
 	if u.overruled > 0 && u.file.Owner != nil && u.file.OwnerField == "" {
 		u.note("documents are stored under another owner than %s, because the file names their owner: %d; "+

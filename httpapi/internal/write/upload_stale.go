@@ -111,7 +111,7 @@ type staleFinder struct {
 	seen   map[string]bool
 
 	stale []loader.Stored
-	// owner is the uploader, or zero once a document of anyone else may be stale.
+	// owner is the uploader while only the uploader's documents can be stale. Otherwise it is zero.
 	owner snippet.Owner
 	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
 	unproven int

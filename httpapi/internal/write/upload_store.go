@@ -295,7 +295,9 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	}
 	h := sha256.New()
 	h.Write(u.o.Idempotency.GetRequestHash())
-	if len(u.forcedIDs) > 0 { // the request's hash leaves the parameter out, because it matters only for such a file
+	if len(u.forcedIDs) > 0 {
+		// The request's hash omits force_owner. Add it here, because it changes the result for a file that names
+		// owners.
 		h.Write([]byte(wire.ParamForceOwner))
 	}
 	for _, m := range mutationsOf(cmd) {

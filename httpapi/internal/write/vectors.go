@@ -104,7 +104,7 @@ func (v *vectors) prepare(coll *snippet.Collection, mayRefuse bool) error {
 	return nil
 }
 
-// unidentified counts the vectors of which it isn't known whether they are of a changing collection's old or new model.
+// unidentified counts the vectors that could belong to either the old or the new model during a model change.
 func (v *vectors) unidentified(coll *snippet.Collection) (n int) {
 	if coll == nil || !coll.Changing() {
 		return 0

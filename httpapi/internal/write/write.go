@@ -58,8 +58,9 @@ type Embedders interface {
 	CheckModel(name, stored string) error
 }
 
-// FormerSettings describe the models that have settings which earlier releases ignored. The collections of those
-// releases keep the former settings. Embedders.Dimensions and CheckModel describe the settings of a new collection.
+// FormerSettings handle models that have settings which earlier releases ignored. A collection that such a release has
+// embedded keeps the settings that were used then, its "former settings". Embedders.Dimensions and CheckModel describe
+// the settings of a new collection.
 type FormerSettings interface {
 	// FormerDimensions returns the length of an embedder's vectors with former settings; 0: it has none.
 	FormerDimensions(name string) int
@@ -175,7 +176,8 @@ type Operation struct {
 	Build *Builder
 	// ByFilter says that a filter has selected the documents of the commands, so the request gets a line in the log.
 	ByFilter bool
-	// Found counts the documents of the next DeleteDocuments or PatchDocuments, whose result names no owners.
+	// Found counts, by owner, the documents that the next DeleteDocuments or PatchDocuments will change. The audit log
+	// needs it, because the results of these commands name no owners.
 	Found OwnerCounts
 
 	w *Writer

@@ -14,12 +14,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A released interface can't get another method, so its users look up newer methods by a type assertion, and go without
-// the feature if one is missing. This file asserts at compile time that the node's parts have those methods. It repeats
-// the interfaces that aren't exported; TestOptionalMethodsAreAssertedAtCompileTime keeps the copies equal. Types that
-// the node can't name have their assertions in their own packages, and the embedders in httpapi/optional_test.go.
+// A released interface can't get another method, so its users look up newer methods by a type assertion, and do without
+// the feature if a method is missing. This file asserts at compile time that the node's parts have those methods. It
+// repeats the interfaces that aren't exported; TestOptionalMethodsAreAssertedAtCompileTime keeps the copies equal. The
+// assertions for unexported types are in those types' packages. The assertion for the embedders is in
+// httpapi/optional_test.go.
 
-// What httpapi looks for in its Backend.
+// The optional methods of httpapi.Backend.
 var _ interface {
 	RefreshTokens(context.Context) error
 	DefaultQuota() *command.Quota
@@ -27,13 +28,13 @@ var _ interface {
 	RequireLevel(ctx context.Context, level uint32) error
 } = (*backend)(nil)
 
-// What httpapi looks for in its Admin.
+// The optional methods of httpapi.Admin.
 var _ interface {
 	Scheduled() string
 	Report(ctx context.Context, only, store string) (*wire.Report, error)
 } = (*admin)(nil)
 
-// What cluster/embedder looks for in its Node.
+// The optional methods of embedder.Node.
 var _ interface {
 	WaitApplied(ctx context.Context, index uint64) error
 	IsDefaultShard() bool
@@ -41,7 +42,7 @@ var _ interface {
 	ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error)
 } = embedderNode{}
 
-// What cluster/embedder looks for in its State.
+// The optional methods of embedder.State.
 var _ interface {
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
@@ -50,16 +51,17 @@ var _ interface {
 		found func(snippet.NumberedText, snippet.Vector)) error
 } = (*fsm.View)(nil)
 
-// What httpapi looks for in the Reranker. Only a model in the process has a known vocabulary.
+// The optional methods of httpapi.Reranker. Only an in-process model has them, because a model server's vocabulary is
+// unknown.
 var _ interface {
 	CanRead(text string) bool
 	Readable(text string) string
 } = (*bert.CrossEncoder)(nil)
 
-// What cluster looks for in the reader of a snapshot.
+// The optional method that package cluster calls on the reader of a snapshot.
 var _ interface{ SnapshotIndex() uint64 } = (*snapshot.Reader)(nil)
 
-// What cluster/shards looks for in its State, and in the views and searches that it keeps between two RPCs.
+// The optional methods of shards.State, and of the views and searches that package shards keeps between two RPCs.
 var (
 	_ interface {
 		DefaultQuota() *command.Quota
@@ -70,7 +72,7 @@ var (
 	_ shards.LocalSearch = localSearch{}
 )
 
-// Package cluster replaces a lost snapshot with this.
+// The optional method with which package cluster replaces a lost snapshot.
 var _ interface {
 	SnapshotApplied() (snapshot raft.FSMSnapshot, index, term uint64, err error)
 } = (*fsm.FSM)(nil)

@@ -1,5 +1,5 @@
-// Package manual generates the pages of the manual that repeat what the programs and the alert rules know. Each page is
-// a template in testdata. The test fails if a page is out of date, and `make manual` writes the pages.
+// Package manual generates reference pages of the manual from the programs and the alert rules. Each page has a
+// template in testdata. The test fails if a page is out of date, and `make manual` writes the pages.
 package manual
 
 import (

@@ -87,7 +87,7 @@ func TestOnlyTheFastStepsUseTheTestCache(t *testing.T) {
 	}
 }
 
-// Without -run, a command would leave out the tests of the longer steps, and still pass.
+// A go test command without -run skips the tests of the longer steps (see package teststep), and still passes.
 func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
 	makefile := strings.ReplaceAll(read(t, "Makefile"), "\\\n", "")
 	commands := regexp.MustCompile(`(?m)^[^#\n]*(\bgo test|\$\(GOTEST\)) .*`).FindAllString(makefile, -1)
@@ -104,7 +104,8 @@ func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
 	}
 }
 
-// Go's test cache doesn't see what another process reads. These packages start processes, and may be cached anyway.
+// Go's test cache doesn't notice changes to the files that a child process reads. These packages start processes, but
+// are allowed to use the cache.
 var cachedWithProcesses = map[string]string{
 	"cluster":              "go list names the folder of a module that the test binary contains",
 	"cluster/raftlog":      "it runs the test binary",
@@ -165,7 +166,8 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 	}
 }
 
-// The command steps gives each test one step. So every test runs once if each step runs the tests that it is given.
+// The program "steps" assigns each test to exactly one step. So every test runs once, provided that each step runs the
+// tests assigned to it.
 func TestEveryStepRunsItsTests(t *testing.T) {
 	for _, step := range append(stepsIn(t), "test-arm64") {
 		out, err := exec.Command("make", "--dry-run", step, "steps=<$1>").CombinedOutput()

@@ -18,7 +18,8 @@ import (
 
 const module = "github.com/snipdb/snipdb/"
 
-// The interface to the rules about language, the folder of these rules, and what they share with the text index.
+// The package through which the natural-language rules are used, the folder that contains those rules, and the package
+// that they share with the text index.
 const (
 	language   = "storage/internal/language"
 	heuristics = language + "/internal/"
@@ -169,7 +170,7 @@ var mayImport = map[string][]string{
 		"httpapi/internal/activity",
 	},
 
-	// The rules of facts, which snipctl also runs if a node lacks them.
+	// The logic of remember, recall and forget. snipctl runs it too, for older nodes that lack these routes.
 	"httpapi/internal/facts": {"httpapi/wire", "storage/snippet"},
 	"httpapi/fallback": {
 		"httpapi/internal/facts", "httpapi/client", "httpapi/importer", "httpapi/wire", "storage/snippet",
@@ -409,8 +410,8 @@ func TestImportsFollowTheLayers(t *testing.T) {
 	}
 }
 
-// Storage is the lowest floor, whatever mayImport allows. What it needs from above, it declares as an interface, which
-// cmd/internal/server/node hands in.
+// Storage is the lowest layer, whatever mayImport allows. If it needs something from a higher layer, it declares an
+// interface, and cmd/internal/server/node supplies the implementation.
 func TestStorageImportsFromNoOtherTopLevelFolder(t *testing.T) {
 	inStorage := func(path string) bool { return strings.HasPrefix(path+"/", module+"storage/") }
 	for path, p := range packages(t) {

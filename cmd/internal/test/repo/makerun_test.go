@@ -61,7 +61,7 @@ func TestMakeRunMeetsNoOtherNode(t *testing.T) {
 	}
 }
 
-// It finds free ports by itself. This runs in a network of its own, because it is about fixed ports.
+// `make run` finds free ports by itself. The test has its own network namespace, because it uses fixed ports.
 //
 //test:long
 func TestMakeRunFindsFreePorts(t *testing.T) {
@@ -132,7 +132,7 @@ func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
 	}
 }
 
-// The nodes get the models that can be had, and start without the others.
+// The nodes use the models that are available, and start even if other models are missing.
 //
 //test:long
 func TestMakeRunGoesOnWithoutAModel(t *testing.T) {

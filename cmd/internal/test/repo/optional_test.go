@@ -65,7 +65,8 @@ type declaredTypes map[string]ast.Expr
 // packageQualifier is removed from signatures, because it differs between the two sides.
 var packageQualifier = regexp.MustCompile(`\w+\.`)
 
-// methods returns the signatures and positions of the methods of those types that are interfaces of this module.
+// methods returns the signature and position of each method of the types in packageOf. It ignores types that aren't
+// interfaces of this module.
 func (d declaredTypes) methods(packageOf map[ast.Expr]string) map[string]token.Pos {
 	found := map[string]token.Pos{}
 	for typ, pkg := range packageOf {

@@ -47,7 +47,7 @@ func programs(t *testing.T, names ...string) string {
 	return dir
 }
 
-// The tests were built, so nothing is missing.
+// This machine has built the tests, so it has everything that the setup checks for.
 func TestSetupWithEverythingInstalled(t *testing.T) {
 	out, err := script("setup.sh", noApt)
 	if err != nil || out != "" {
@@ -55,7 +55,7 @@ func TestSetupWithEverythingInstalled(t *testing.T) {
 	}
 }
 
-// Where a tool can't be installed, the first line is the way with Docker, and the reason follows.
+// If a tool can't be installed, the first line of output suggests Docker. The reason for the failure follows.
 func TestSetupWithoutACompilerPointsToDockerFirst(t *testing.T) {
 	for name, system := range map[string]struct{ aptGet, variable, reason string }{
 		"macOS":     {variable: "OSTYPE=darwin24", reason: "runs only on Linux"},
@@ -81,7 +81,8 @@ func TestSetupWithoutACompilerPointsToDockerFirst(t *testing.T) {
 	}
 }
 
-// Stand-ins for the C++ compilers of some systems. A compiler prints only the name of a library that it lacks.
+// Fake C++ compilers of several systems. Asked for the path of a library that it lacks, a compiler prints the bare
+// name.
 const (
 	debian12 = `case $1 in -print-file-name=*) echo "/usr/lib/${1#*=}" ;; esac`
 	ubuntu   = debian12 + `; case $* in *rocksdb*) exit 1 ;; esac`
@@ -122,7 +123,7 @@ func TestTheUsersOwnRocksDBCounts(t *testing.T) {
 	}
 }
 
-// onFreshDebian12 copies the scripts into a folder, where they find a Debian 12 without RocksDB, and a user with an id.
+// onFreshDebian12 copies the scripts into a folder that simulates Debian 12 without RocksDB, with uid as the user's id.
 func onFreshDebian12(t *testing.T, uid string) string {
 	t.Helper()
 	dir := t.TempDir()
