@@ -110,7 +110,9 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	s.page = page.Documents
 	out.NextCursor = page.NextCursor
 	for _, doc := range page.Documents {
-		out.Items = append(out.Items, renderDocument(s.coll.Name, &doc))
+		item := renderDocument(s.coll.Name, &doc)
+		item.SavedAt = new(jsonbody.Time(doc.SavedMs()))
+		out.Items = append(out.Items, item)
 		s.unreserved += int64(factOverheadBytes + len(doc.Title) + len(doc.Metadata))
 	}
 	if !s.c.route.writes() {
@@ -141,12 +143,6 @@ func (s *factStore) lacksIDs(q facts.Query, page *snippet.ListPage) bool {
 	}
 	return found < len(q.IDs)
 }
-
-// What package facts looks for in its Store.
-var _ interface{ SavedAt(i int) wire.Time } = (*factStore)(nil)
-
-// SavedAt returns when item i of the last List was saved or changed. An import doesn't count as a change.
-func (s *factStore) SavedAt(i int) wire.Time { return jsonbody.Time(s.page[i].SavedMs()) }
 
 // read returns a page of the documents that the query selects and the token may see (H10).
 func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPage, err error) {

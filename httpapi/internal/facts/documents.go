@@ -1,6 +1,7 @@
 package facts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -78,13 +79,9 @@ func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor str
 	if err != nil {
 		return nil, "", err
 	}
-	times, hasTimes := m.store.(savedTimer)
-	for i, item := range page.Items {
-		doc := document{Document: item, link: linkIn(item.Metadata), saved: item.UpdatedAt}
-		if hasTimes {
-			doc.saved = times.SavedAt(i)
-		}
-		docs = append(docs, doc)
+	for _, item := range page.Items {
+		saved := cmp.Or(item.SavedAt, &item.UpdatedAt)
+		docs = append(docs, document{Document: item, link: linkIn(item.Metadata), saved: *saved})
 	}
 	for i := range docs { // only now, because inspect may make the store list other documents
 		if docs[i].link != "" {

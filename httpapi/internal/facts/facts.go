@@ -31,6 +31,7 @@ import (
 type Store interface {
 	Access(ctx context.Context) (Access, error)
 	// List returns a page of documents without their snippets. It may be short, or empty, and still have a cursor.
+	// A Store that knows saved_at sets SavedAt in every document. If SavedAt is nil, UpdatedAt is used instead.
 	List(ctx context.Context, q Query) (*wire.DocumentList, error)
 	// Texts yields the contents of a document's first n snippets. During Remember and Forget, it may fail with
 	// ErrConflict.
@@ -39,12 +40,6 @@ type Store interface {
 	// Write applies operations atomically, and passes its error through WriteError. commit marks the main write of an
 	// attempt, which a retry of the request must not apply again. Only a very long history needs further writes.
 	Write(ctx context.Context, ops []wire.Operation, commit bool) (Written, error)
-}
-
-// savedTimer is a Store that knows when texts were saved. For any other, that is the time of the last change.
-type savedTimer interface {
-	// SavedAt returns the time of item i of the last List.
-	SavedAt(i int) wire.Time
 }
 
 // Access describes the caller's token and request, and whether the collection's ids are per owner.
