@@ -20,7 +20,7 @@ type turnSource interface {
 // lengthWeight returns the factor for the length of a hit. It is 1 for anything but a long turn.
 func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 	source, ok := r.Source.(turnSource)
-	if !ok || !WeighsLengths(r.Search) {
+	if !ok || !r.weighsLengths() {
 		return 1, nil
 	}
 	words, err := source.LongTurnWords(hit)
@@ -29,6 +29,10 @@ func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 	}
 	return max(shortTurnWords/float64(words), minLengthWeight), nil
 }
+
+// weighsLengths reports whether the search lowers the scores of long turns. Package search repeats this condition to
+// decide whether a shard sends Candidate.LongTurnWords.
+func (r *Ranking) weighsLengths() bool { return r.Search.Understand && r.fusesRelative() }
 
 // preferShortTurns weights sorted hits by their lengths, scales the scores so that the best is 1, and sorts the hits.
 //

@@ -165,7 +165,7 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		if err == nil && r.Understanding.hasSpeaker {
 			err = r.preferSpeaker(c.hits, c.statements, want)
 		}
-		if err == nil && WeighsLengths(r.Search) {
+		if err == nil && r.weighsLengths() {
 			err = r.preferShortTurns(c.hits, want)
 		}
 		if err != nil {
@@ -261,7 +261,7 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if c.statements, err = r.findStatements(c.hits); err != nil {
 		return c, err
 	}
-	if !fusesRelative(r.Search) { // the others give every hit so high a score that context would dominate
+	if !r.fusesRelative() { // the others give every hit so high a score that context would dominate
 		return c, nil
 	}
 	if err := r.addContext(c.hits); err != nil {
@@ -271,12 +271,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 }
 
 // fusesRelative reports whether the scores come from the relative fusion.
-func fusesRelative(q *snippet.Search) bool {
-	return q.Mode == snippet.Hybrid && q.Fusion == snippet.Relative
+func (r *Ranking) fusesRelative() bool {
+	return r.Search.Mode == snippet.Hybrid && r.Search.Fusion == snippet.Relative
 }
-
-// WeighsLengths reports whether a search lowers the scores of long turns, and so needs Candidate.LongTurnWords.
-func WeighsLengths(q *snippet.Search) bool { return q.Understand && fusesRelative(q) }
 
 // vectorSide returns the side of a fusion for the hits by vector.
 func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, bool)) Side {

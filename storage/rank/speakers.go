@@ -16,7 +16,7 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 	if r.Search.MinRelevance > 0 { // any number of hits may still be dropped
 		want = len(hits)
 	}
-	if !r.Search.PrefersTime() && !fusesRelative(r.Search) {
+	if !r.Search.PrefersTime() && !r.fusesRelative() {
 		// The relative fusion and preferTime square their scores. Do the same, so that the demotion is equally strong.
 		for i := range hits {
 			hits[i].Score *= hits[i].Score
@@ -139,7 +139,7 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 			merged = append(merged, hit)
 		}
 	}
-	if fusesRelative(r.Search) {
+	if r.fusesRelative() {
 		scaleToOne(merged)
 	}
 	sortHits(merged)

@@ -29,7 +29,7 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		return nil, nil
 	}
 	factor := float64(farAhead)
-	if !fusesRelative(r.Search) { // the scores will be squared
+	if !r.fusesRelative() { // the scores will be squared
 		factor = math.Sqrt(farAhead)
 	}
 	statements := map[uint64]bool{}

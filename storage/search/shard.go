@@ -234,7 +234,8 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 			}
 			candidate.Traits |= traits
 		}
-		if rank.WeighsLengths(x.q) {
+		// This condition must match Ranking.weighsLengths in package rank.
+		if x.q.Understand && x.q.Mode == snippet.Hybrid && x.q.Fusion == snippet.Relative {
 			if candidate.LongTurnWords, err = (ranked{x}).LongTurnWords(hit); err != nil {
 				return nil, err
 			}
