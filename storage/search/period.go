@@ -55,7 +55,7 @@ func (x *searcher) newest() (newestMs *int64, err error) {
 		owners = []snippet.Owner{{}} // the zero owner stands for the whole collection
 	}
 	for _, owner := range owners {
-		ms, ok, err := x.newestOf(owner)
+		ms, ok, err := x.view.NewestAt(x.ctx, x.coll.ID, owner, x.q.NowMs)
 		if err != nil {
 			return nil, err
 		}
@@ -64,13 +64,6 @@ func (x *searcher) newest() (newestMs *int64, err error) {
 		}
 	}
 	return newestMs, nil
-}
-
-func (x *searcher) newestOf(owner snippet.Owner) (ms int64, ok bool, err error) {
-	if dated, ok := x.view.(DatedView); ok {
-		return dated.NewestAt(x.ctx, x.coll.ID, owner, x.q.NowMs)
-	}
-	return x.view.Newest(x.ctx, x.coll.ID, owner)
 }
 
 // Written returns the time from which recency counts the age of a hit's document, or rank.Future. A time up to the

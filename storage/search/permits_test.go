@@ -58,7 +58,8 @@ func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
 		sources := Sources{Permits: permits}
-		x := &searcher{sources: sources, ctx: ctx, q: q, coll: &snippet.Collection{}, view: selectsNothing{}}
+		view := completeView(selectsNothing{})
+		x := &searcher{sources: sources, ctx: ctx, q: q, coll: &snippet.Collection{}, view: view}
 		if err := x.resolve(true); !errors.Is(err, want) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)
 		}

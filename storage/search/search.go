@@ -50,7 +50,7 @@ func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (S
 func (s Search) Result() (*snippet.SearchResult, error) { return s.x.result() }
 
 // View returns the view that is searched. It is closed with the search.
-func (s Search) View() View { return s.x.view }
+func (s Search) View() View { return s.x.view.View }
 
 // Close closes the view.
 func (s Search) Close() { s.x.close() }
@@ -66,7 +66,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 	}
 	x := &searcher{
 		sources:      from,
-		view:         v,
+		view:         completeView(v),
 		ctx:          ctx,
 		meter:        snippet.MeterOf(ctx),
 		q:            q,
@@ -92,7 +92,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 // searcher is one search of one view.
 type searcher struct {
 	sources Sources
-	view    View
+	view    fullView
 	ctx     context.Context     // ends the search
 	meter   snippet.Meter       // is charged for the hits
 	coll    *snippet.Collection // nil: there is no such collection
@@ -256,9 +256,9 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 			return nil, err
 		}
 	}
-	if v, ok := x.view.(prefetcher); ok && len(x.knownOwners) == 1 {
+	if len(x.knownOwners) == 1 {
 		// This runs under the owner's permit, so other owners don't pay for it. The result doesn't depend on it.
-		_ = v.Prefetch(x.ctx, x.coll.ID, x.knownOwners[0], x.counts.Snippets)
+		_ = x.view.Prefetch(x.ctx, x.coll.ID, x.knownOwners[0], x.counts.Snippets)
 	}
 	return result, nil
 }

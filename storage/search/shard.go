@@ -41,7 +41,7 @@ func (p *ShardSearch) Close() {
 }
 
 // View returns the state. It is closed with the search.
-func (p *ShardSearch) View() View { return p.x.view }
+func (p *ShardSearch) View() View { return p.x.view.View }
 
 // step runs one step of the search. If ctx ends meanwhile, that cancels the whole search.
 func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) error {

@@ -72,6 +72,41 @@ type prefetcher interface {
 	Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error
 }
 
+// fullView is a View with all optional methods. View is released, so it can't declare these methods itself.
+type fullView struct {
+	View
+	DatedView
+	CreatedView
+	prefetcher
+}
+
+// completeView looks up the optional methods of a view, and uses a default for each method that is missing.
+func completeView(v View) fullView {
+	d := &viewDefaults{v}
+	return fullView{v, optional[DatedView](v, d), optional[CreatedView](v, d), optional[prefetcher](v, d)}
+}
+
+// optional returns v if it implements the interface I, and otherwise the fallback.
+func optional[I any](v View, fallback I) I {
+	if found, ok := v.(I); ok {
+		return found
+	}
+	return fallback
+}
+
+// viewDefaults describe a view that treats future dates like any others, knows no creation times and doesn't prefetch.
+type viewDefaults struct{ view View }
+
+func (d viewDefaults) NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, _ int64) (int64, bool, error) {
+	return d.view.Newest(ctx, coll, owner)
+}
+
+func (viewDefaults) Created(context.Context, uint32, snippet.Owner, snippet.Period) (int64, int64, bool, error) {
+	return 0, 0, false, nil
+}
+
+func (viewDefaults) Prefetch(context.Context, uint32, snippet.Owner, int64) error { return nil }
+
 // Text is the stored text of a snippet.
 type Text struct {
 	DocumentID []byte

@@ -65,16 +65,12 @@ type CreatedView interface {
 
 // created implements rank.CreatedIn.
 func (x *searcher) created(p snippet.Period) (firstMs, lastMs *int64, err error) {
-	view, ok := x.view.(CreatedView)
-	if !ok {
-		return nil, nil, nil
-	}
 	owners := x.knownOwners
 	if owners == nil {
 		owners = []snippet.Owner{{}} // the zero owner stands for the whole collection
 	}
 	for _, owner := range owners {
-		first, last, ok, err := view.Created(x.ctx, x.coll.ID, owner, p)
+		first, last, ok, err := x.view.Created(x.ctx, x.coll.ID, owner, p)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -346,11 +346,14 @@ func (c *commit) write() {
 }
 
 // wake makes the background goroutine call maintain. It doesn't block: one pending signal is enough.
-func (w *Indexes) wake() { signal(w.work) }
+func (w *Indexes) wake() { trySend(w.work, struct{}{}) }
 
-func signal(work chan<- struct{}) {
+// trySend sends a request to the background goroutine without blocking. It returns false if the queue is full.
+func trySend[T any](queue chan<- T, request T) bool {
 	select {
-	case work <- struct{}{}:
+	case queue <- request:
+		return true
 	default:
+		return false
 	}
 }

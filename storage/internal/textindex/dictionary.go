@@ -175,10 +175,7 @@ func (p *segmentPart) countRead() {
 	if times := reads / rows; reads%rows != 0 || times&(times-1) != 0 {
 		return
 	}
-	select {
-	case p.indexes.dictionaryRequests <- segmentRequest{p.x, p.segment, p.lists}:
-	default:
-	}
+	trySend(p.indexes.dictionaryRequests, segmentRequest{p.x, p.segment, p.lists})
 }
 
 // buildDictionary builds the dictionary of a segment from its rows, unless it would be too large.

@@ -44,7 +44,7 @@ func (d *delta) burstEnded(work chan<- struct{}) bool {
 	defer d.mu.Unlock()
 	if d.burstEnd.IsZero() {
 		d.burstEnd = time.Now().Add(maxBurstTime)
-		time.AfterFunc(maxBurstTime, func() { signal(work) }) // harmless after a flush or Close
+		time.AfterFunc(maxBurstTime, func() { trySend(work, struct{}{}) }) // harmless after a flush or Close
 	}
 	return !time.Now().Before(d.burstEnd)
 }

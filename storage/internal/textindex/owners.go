@@ -80,10 +80,8 @@ func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 		// The search has only the sum of its owners' counts, so it takes their mean for the size of this one.
 		likelyFits := s.small() && cache.mayHold(s.tokens/int64(len(s.numbers)))
 		if likelyFits && cache.admits(id, s.searchesBeforeLoad(), now) {
-			select {
-			case s.indexes.ownerRequests <- ownerOfIndex{s.x, s.Known[i]}:
-			default: // later searches repeat the request
-			}
+			// If the queue is full, later searches repeat the request.
+			trySend(s.indexes.ownerRequests, ownerOfIndex{s.x, s.Known[i]})
 		}
 	}
 	return indexes, len(indexes) == len(s.numbers)

@@ -104,12 +104,7 @@ func (x *Index) signatureLength(number uint64) int {
 // requestSignatures queues a request. It returns false if the queue is full, in which case a later search repeats the
 // request.
 func (w *Indexes) requestSignatures(request signatureRequest) bool {
-	select {
-	case w.signatureRequests <- request:
-		return true
-	default:
-		return false
-	}
+	return trySend(w.signatureRequests, request)
 }
 
 // requestSegmentSignatures requests the blocks that end in a segment.

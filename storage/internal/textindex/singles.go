@@ -28,9 +28,7 @@ func (s *Search) OneSnippetEach(at uint64) bool {
 		return false
 	}
 	if !known.requested.Load() && !known.requested.Swap(true) {
-		select {
-		case s.indexes.singlesRequests <- s.x:
-		default:
+		if !trySend(s.indexes.singlesRequests, s.x) {
 			known.requested.Store(false) // a later search repeats the request
 		}
 	}

@@ -36,13 +36,12 @@ func (s *Search) IndexTinyOwners(ctx context.Context, whole *text.Index) {
 	s.partsChosen = true
 	maxTokens := min(int64(s.coll.Snippets/snippetsPerTinyToken), tinyOwnerTokens)
 	tiny := s.tokens < maxTokens && s.Snippets <= tinyOwnerSnippets
-	r, readsTexts := s.r.(OwnerReader)
-	if !tiny || !readsTexts || !s.mayUseOwnerIndexes() {
+	if !tiny || s.texts == nil || !s.mayUseOwnerIndexes() {
 		return
 	}
 	var indexes []*text.OwnerIndex
 	for _, o := range s.Known {
-		index, err := readOwnerIndex(ctx, r, s.x, o, tinyIndexBytes)
+		index, err := readOwnerIndex(ctx, s.texts, s.x, o, tinyIndexBytes)
 		if index == nil || err != nil { // the segments give the same result, and may not need the row that has failed
 			return
 		}

@@ -55,12 +55,11 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 	v := s.indexes.vocabularyOf(s.x)
 	if !v.hasSegments(state.segments) {
 		// The load takes longer as the collection grows, so small owners leave it to the background goroutine.
-		r, readsTexts := s.r.(OwnerReader)
 		fewTexts := s.small() && s.Snippets*pointReadBytes < v.missingBytes(state.segments)
-		if readsTexts && fewTexts && s.owners != nil && s.x.matchesTexts() {
+		if s.texts != nil && fewTexts && s.owners != nil && s.x.matchesTexts() {
 			s.indexes.requestVocabulary(s.x)
 			// If a text can't be read, the segments give the same result, and the search may not need that text.
-			if words, err := s.ownersVocabulary(ctx, r); err == nil {
+			if words, err := s.ownersVocabulary(ctx); err == nil {
 				return words, nil
 			}
 		}
@@ -75,7 +74,7 @@ func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocab
 }
 
 // ownersVocabulary collects the words of the searched owners from their texts, for this search alone.
-func (s *Search) ownersVocabulary(ctx context.Context, r OwnerReader) (*text.Vocabulary, error) {
+func (s *Search) ownersVocabulary(ctx context.Context) (*text.Vocabulary, error) {
 	analyzer, err := text.New(s.x.name)
 	if err != nil {
 		return nil, err
@@ -83,7 +82,7 @@ func (s *Search) ownersVocabulary(ctx context.Context, r OwnerReader) (*text.Voc
 	words := text.NewVocabulary(s.x.name)
 	var buf []byte
 	for _, o := range s.Known {
-		for t := range r.OwnedTexts(ctx, s.x.coll, o, &err) {
+		for t := range s.texts.OwnedTexts(ctx, s.x.coll, o, &err) {
 			var tokens text.Tokens
 			buf, tokens = analyzer.AppendTokens(buf[:0], t.Title, t.Content)
 			tokens.Each(func(token []byte, _ uint32) { words.Add(string(token)) })
@@ -125,10 +124,7 @@ func (w *Indexes) LoadVocabularies() {
 // requestVocabulary queues a call of preloadVocabulary. If the queue is full, a later search repeats the request, or
 // loads the vocabulary itself.
 func (w *Indexes) requestVocabulary(x *Index) {
-	select {
-	case w.vocabularyRequests <- x:
-	default:
-	}
+	trySend(w.vocabularyRequests, x)
 }
 
 // pollVocabularyRequests serves one waiting request, if there is any. Merges and rebuilds call it, because they can
