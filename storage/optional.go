@@ -7,7 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Package search looks up the methods of these interfaces by type assertions, and would silently go without them.
+// Package search looks up these methods by type assertions. If searchView lacked one, searches would silently use a
+// default instead.
 var (
 	_ search.DatedView   = (*searchView)(nil)
 	_ search.CreatedView = (*searchView)(nil)

@@ -56,7 +56,8 @@ type Candidates struct {
 	Match, Near []Candidate
 	// Whole is Near for the search's WholeVector, if it has two vectors. A list within a period has none.
 	Whole []Candidate
-	// Snippets and Embedded are as in Counts, but without vectors that are about to be dropped.
+	// Snippets and Embedded are as in Counts, except that Embedded is 0 while the collection's old vectors are being
+	// dropped so that it can be embedded again.
 	Snippets, Embedded int64
 	// Highest is as in Facts.
 	Highest float64
@@ -88,8 +89,8 @@ type Candidate struct {
 	WrittenMs int64
 	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits
-	// LongTurnWords is the number of its words if it is a single, long turn of a conversation, and otherwise 0. It is
-	// set only for a hybrid search with Understand and the relative fusion.
+	// LongTurnWords is the snippet's number of words if the snippet is a single, long turn of a conversation, and
+	// otherwise 0. It is set only for a hybrid search with Understand and the relative fusion.
 	LongTurnWords int
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit

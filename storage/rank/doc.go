@@ -4,10 +4,12 @@
 //
 // # The formula
 //
-// A search by text ranks by BM25, and one by vector by similarity. A hybrid search takes the best 100 hits of each
-// side, and goes through these steps. After each, the scores are divided by the highest.
+// A search by text ranks by BM25, and a search by vector ranks by similarity. A hybrid search has both sides. It takes
+// the best 100 hits of each side, and goes through the steps below. After each step, the scores are divided by the
+// highest score.
 //
-// Fusion (rank.go). Each side shares out a total of one, and is trusted as far as its best hit stands out:
+// Fusion (rank.go). In the relative fusion, each side divides a total score of 1 among its hits. The more a side's best
+// hit stands out, the more weight ("trust") that side gets:
 //
 //	score  = (1 − alpha)·trust·share of the text + alpha·trust·share of the vector
 //	share  = margin² / the sum of margin² over the side's hits
@@ -19,47 +21,51 @@
 //	         anisotropy = 0.5 / distance of the last hit, within 1 and 2.5;
 //	                      it falls to 1 as the best margin goes from 0.5 to 0.25
 //
-// The vector is that of the query without the names of speakers, if the server has made it. Snippets that aren't turns
-// of a conversation get their scores from a second fusion, with the vector of the whole query (speakers.go). In such a
-// search, the other forms of a word have its full weight.
+// If the server has embedded the query, the vector leaves out the names of speakers. Snippets that aren't turns of a
+// conversation then get their scores from a second fusion, which uses the vector of the whole query (speakers.go). In
+// such a search, the other forms of a query word count as much as the word itself.
 //
 // Context (context.go). The best 20 hits pass on a part of their scores to the two snippets before and after them:
 //
 //	score += 0.2 · score of each such neighbour; 0.4 for the one just before a turn of the named speaker
 //
-// In the documents of these hits, the first snippet below a heading that the query names then counts twice.
+// In the documents of these 20 hits, the score of the first snippet below a heading is then doubled if the
+// query names the heading.
 //
-// Facts (facts.go), with two vectors and one speaker. The best snippet that is no turn and names the speaker passes the
-// hits before it, if its cosine with the first vector is more than 0.4 of theirs, counted from the baseline. It
-// passes a more relevant hit only if that is weak by this vector and no good match. A question about an event
-// skips this.
+// Facts (facts.go), if the search has both vectors and names one speaker. A fact is a snippet that isn't a turn. The
+// best fact that names the speaker moves to the top if it beats every hit before it. To beat a hit, the fact's cosine
+// with the vector without names must exceed 0.4 times the hit's cosine, both measured from the baseline of unrelated
+// texts. If the hit is at least as relevant as the fact, the hit must also be weak by that vector and not a good match
+// overall. A question about an event skips this step.
 //
-// Time (time.go), with recency, around, or a date in the query (understand.go). A snippet that names that date counts
-// as created then, unless that is all it shares with the query and the best hit is a good match. closeness is how near
-// a hit comes to the best by text and by vector, from 0 to 1:
+// Time (time.go), if the search has recency or around, or the query has a date (understand.go). A snippet
+// that names the query's date counts as created on that date. The exception is a snippet that shares only the
+// date with the query, when the best hit is a good match. closeness, from 0 to 1, is how near a hit comes to
+// the best scores by text and by vector:
 //
 //	boost  = (1 + 2·decay(age)) · (1 + 9·decay(time outside the period)), where decay halves with each half-life
 //	score += (boost / lowest boost − 1) · (max(score, closeness) + 0.02 for a date in the query)
 //
-// Speaker (speakers.go), if the query names exactly one:
+// Speaker (speakers.go), if the query names exactly one speaker:
 //
 //	score ·= 1/8 for the turns of others
 //
-// The exception is a statement among the two turns that match best, not counting the speaker's weak ones
-// (statements.go). It ranks above weak hits of lower relevance. It keeps its full score if it addresses or names
-// the speaker, and had twice the score of any turn of theirs before context and time.
+// Another person's statement is demoted less if it is one of the two best-matching turns, not counting the named
+// speaker's weak turns (statements.go). Such a statement stays above weak hits of lower relevance. It keeps its full
+// score if it addresses or names the speaker, and scored twice as high as any of the speaker's turns before the steps
+// Context and Time.
 //
-// The last two steps also apply to a search by text, and time to one by vector. The fusions rrf and dbsf keep their
-// published formulas and skip the context and the facts. Before the last two steps, scores other than those of the
-// fusion above are squared, so that they fall about as steeply.
+// The steps Time and Speaker also apply to a search by text, and Time applies to a search by vector. The fusions rrf
+// and dbsf keep their published formulas, and skip Context and Facts. Before Time and Speaker, scores that don't come
+// from the relative fusion are squared, so that they fall about as steeply as that fusion's scores.
 //
-// Length (length.go), with Understand and the fusion above, for a snippet that is one turn of a conversation:
+// Length (length.go), with Understand and the relative fusion, for a snippet that is one turn of a conversation:
 //
-//	score ·= 100 / its words, within 1/4 and 1
+//	score ·= 100 / its number of words, but at least 1/4 and at most 1
 //
-// Then come the limit on relevance, one hit for each document, and maximal marginal relevance, as far as the search
-// asks for them. If more hits are wanted than these lists have, another round with ten times as many follows
-// (ranking.go).
+// Finally, if the search asks for these steps, the ranking drops hits below the minimum relevance, keeps one hit per
+// document, and reorders by maximal marginal relevance. If too few hits are left, another round follows with ten times
+// as many hits of each side (ranking.go).
 //
 // A hit's relevance isn't part of its score. It depends only on the query, that snippet and its time (relevance.go).
 //
@@ -72,7 +78,7 @@
 //	understand.go   the speakers and dates of a query, and the Traits of a snippet
 //	speakers.go     demoting the turns of others; the second fusion, for facts
 //	facts.go        the fact about the speaker that comes before the speaker's turns
-//	statements.go   the turns of others that are spared
+//	statements.go   statements by other speakers, which are demoted less
 //	length.go       demoting long turns
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query

@@ -74,13 +74,14 @@ func (r *Ranking) outranks(fact Scored, rivals []Scored) (bool, error) {
 	}
 	ownCosine, _ := r.cosineWithoutNames(fact)
 	for _, rival := range rivals {
-		// A snippet that has no vector yet can't be compared, and keeps its rank.
+		// A rival that has no vector yet can't be compared with the fact, so it stays ahead.
 		cosine, embedded := r.cosineWithoutNames(rival)
 		if !embedded || r.aboveBaseline(ownCosine) <= factShare*r.aboveBaseline(cosine) {
 			return false, nil
 		}
-		// So does a more relevant hit that is no chance match: it isn't weak by its meaning, or it is a good match,
-		// such as the only turn with a rare word of the query.
+		// A rival that is at least as relevant as the fact also stays ahead, unless it matches only by
+		// chance: it is weak by vector, and isn't a good match overall. The only turn with a rare word of the
+		// query is an example of a good match.
 		relevance, err := r.Relevance(rival)
 		if err != nil {
 			return false, err

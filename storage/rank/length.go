@@ -2,12 +2,13 @@ package rank
 
 import "github.com/snipdb/snipdb/storage/internal/language"
 
-// An assistant's long reply is near to every question on its subject, and gains from the replies around it. The user
-// mentions a fact once, in a short turn. So a turn is weighted by min(1, shortTurnWords / its words).
+// Long turns tend to rank too high. An assistant's long reply is similar to every question on its subject, and also
+// gains score from the replies around it, whereas the user mentions a fact once, in a short turn. So the score of a
+// turn with more than shortTurnWords words is multiplied by shortTurnWords / its number of words.
 const (
 	shortTurnWords = language.ShortTurnWords
-	// minLengthWeight is above contextWeight. So a reply that is the only match stays ahead of the neighbours that gain
-	// from it, however long it is.
+	// minLengthWeight is the lowest factor for a long turn. It is above contextWeight, the share of a score that
+	// neighbours gain. So a reply that is the only match stays ahead of its neighbours, however long the reply is.
 	minLengthWeight = 0.25
 )
 
@@ -34,10 +35,12 @@ func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 // decide whether a shard sends Candidate.LongTurnWords.
 func (r *Ranking) weighsLengths() bool { return r.Search.Understand && r.fusesRelative() }
 
-// preferShortTurns weights sorted hits by their lengths, scales the scores so that the best is 1, and sorts the hits.
+// preferShortTurns lowers the scores of the long turns among sorted hits. If a score has changed, it scales the scores
+// so that the best is 1, and sorts the hits again.
 //
-// Each length costs a read. No weight is above 1, so it stops at the first hit that can't be among the best want, as in
-// the threshold algorithm. Apart from long turns, it reads only the hits that the search returns.
+// Getting a hit's length costs a read. A weight never raises a score, so the loop stops at the first hit whose score is
+// already too low for the best want hits, as in the threshold algorithm. Apart from long turns, it therefore reads only
+// the hits that the search returns.
 func (r *Ranking) preferShortTurns(hits []Scored, want int) error {
 	top := NewTop(max(want, 1))
 	var highest float64
@@ -51,7 +54,7 @@ func (r *Ranking) preferShortTurns(hits []Scored, want int) error {
 			return err
 		}
 		if !relevant && hit.Score <= highest {
-			continue // it will be dropped, and doesn't set the scale of the others
+			continue // the hit is below MinRelevance, and can't have the top score, by which the others are scaled
 		}
 		weight, err := r.lengthWeight(hit)
 		if err != nil {

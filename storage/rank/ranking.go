@@ -261,7 +261,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if c.statements, err = r.findStatements(c.hits); err != nil {
 		return c, err
 	}
-	if !r.fusesRelative() { // the others give every hit so high a score that context would dominate
+	// Skip the context for the other fusions. They give every hit a high score, so the gains from neighbours
+	// would dominate.
+	if !r.fusesRelative() {
 		return c, nil
 	}
 	if err := r.addContext(c.hits); err != nil {

@@ -44,7 +44,8 @@ func sCurve(cosine, baseline, half float64) float64 {
 
 // The highest relevance of a hit that a name makes seem more relevant than it may be.
 const (
-	// MixUpRelevance makes a hit weak that has a similar name instead of one of the query's.
+	// MixUpRelevance caps the relevance of a hit that has a similar name in place of a name in the query, such as
+	// Kirsten for Kristen. The cap is low enough for the hit to count as weak.
 	MixUpRelevance = 0.45
 	// CorrectedNameRelevance is for a hit that may be related, but is no good match. The query's name was corrected to
 	// the hit's, or may be another form of it; or a name is all that the two share.

@@ -11,7 +11,8 @@ const otherSpeakerWeight = 1.0 / 8
 
 // preferSpeaker weights the candidates of a round by who said them, scales the scores to 0 to 1, and sorts the hits.
 //
-// Each hit's traits cost a read. So it stops reading once want hits have kept their scores: no later hit can pass them.
+// Getting a hit's traits costs a read. So the reads stop once want hits have kept their scores, because no later hit
+// can overtake these.
 func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want int) error {
 	if r.Search.MinRelevance > 0 { // any number of hits may still be dropped
 		want = len(hits)
@@ -46,13 +47,13 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 			}
 		}
 		switch score, isStatement := stated[hit.Number]; {
-		case !other && want >= len(hits): // all hits are read, so the kept ones needn't be counted
+		case !other && want >= len(hits): // the reads can't stop early, so kept needn't be counted
 		case !other:
 			weight, err := r.lengthWeight(hit)
 			if err != nil {
 				return err
 			}
-			if weight == 1 { // a long turn loses a part of its score in the next step
+			if weight == 1 { // a long turn doesn't count as kept, because preferShortTurns will lower its score
 				kept++
 				lowestKept = hit.Score
 			}

@@ -29,7 +29,7 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		return nil, nil
 	}
 	factor := float64(farAhead)
-	if !r.fusesRelative() { // the scores will be squared
+	if !r.fusesRelative() { // the scores will be squared later, so use the root of the factor
 		factor = math.Sqrt(farAhead)
 	}
 	statements := map[uint64]bool{}
@@ -46,7 +46,8 @@ func (r *Ranking) findStatements(hits []Scored) (map[uint64]bool, error) {
 		}
 		counts := traits.IsTurn()
 		if traits&BySpeaker != 0 {
-			// Each turn of the speaker matches the query by its label. A weak one must not crowd out a statement.
+			// Every turn of the named speaker matches the query, because the turn's label is the speaker's name. So a
+			// turn of weak relevance doesn't count towards statementTurns, or it could crowd out a statement.
 			relevance, err := r.Relevance(hit)
 			if err != nil {
 				return nil, err

@@ -8,9 +8,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file is query understanding. Package language finds the speakers and dates in the text of a search, and this
-// file checks them against the searched documents. The result depends only on the search and on Clues, which add up
-// over shards, so every node and every shard understands the same.
+// This file implements query understanding. Package language finds the speakers and dates in the text of a search, and
+// this file checks them against the searched documents. The result depends only on the search and on the Clues of all
+// shards combined, so every node and every shard interprets a query in the same way.
 
 // maxUnderstoodBytes is the length of the longest text that is taken for a question. The names and dates in a pasted
 // page say little about what is wanted.
@@ -23,8 +23,9 @@ type Clues struct {
 	// FirstMs and LastMs are when the oldest and the newest document of the searched owners were created. They are nil
 	// if the text has no date, or if there is no document.
 	FirstMs, LastMs *int64
-	// YearMs chooses the year of a date that has none: its last occurrence up to this time is the latest one with
-	// documents. It is nil if there is no such occurrence.
+	// YearMs resolves a date without a year, such as "8 May": the date means its last occurrence up to YearMs. YearMs
+	// is chosen so that this is the latest occurrence on which documents were created (see findYear). It is nil if no
+	// occurrence has documents.
 	YearMs *int64
 }
 
@@ -32,8 +33,8 @@ type Clues struct {
 // period. Both are nil if there is none.
 type CreatedIn func(snippet.Period) (firstMs, lastMs *int64, err error)
 
-// FindClues returns the clues for a search. docFreq counts the searched snippets that have a term. Both functions are
-// called only if the text may need them.
+// FindClues returns the clues for a search. docFreq counts the searched snippets that have a term. FindClues calls
+// docFreq and created only if the query's text may need them.
 func FindClues(q *snippet.Search, docFreq func(term string) (int, error), created CreatedIn) (c Clues, err error) {
 	if !q.Understand || len(q.Text) > maxUnderstoodBytes {
 		return c, nil
@@ -107,7 +108,7 @@ func (c *Clues) add(other Clues) {
 // Understanding is what the text of a search says besides its words.
 type Understanding struct {
 	snippet.Understood
-	// DateWords are the words of the dates that Around spans, as the text has them.
+	// DateWords are the words of the query from which the period Around was derived, as they were typed.
 	DateWords string
 	question  language.Question
 	// hasSpeaker means that one speaker's turns are preferred, and hasDates that Around comes from the text.
@@ -140,7 +141,8 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	slack := aroundHalfLifeMs(period)
 	outsideAll := before+slack <= *c.FirstMs || since-slack > *c.LastMs
 	spansAll := since <= *c.FirstMs && *c.LastMs < before
-	// In documents that are all from today, "yesterday" is a word like any other.
+	// A relative date before the oldest document is no date to rank by. For example, if all documents are from today,
+	// "yesterday" is searched as an ordinary word.
 	allAreNewer := list.AreRelative() && before <= *c.FirstMs
 	if outsideAll || spansAll || allAreNewer {
 		return u, q

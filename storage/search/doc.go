@@ -27,7 +27,7 @@
 //
 // # A new field of a document
 //
-// A hit has the whole snippet.Document. But whatever the order of hits depends on must reach package rank in two ways:
-// from ranked.go for one shard, and for several in the rank.Candidate that shard.go fills and
-// cluster/internal/searchrpc encodes.
+// A hit includes the whole snippet.Document, so returning a new field needs no change here. But a field that affects
+// the order of hits must reach package rank in two ways. With one shard, ranked.go provides the field. With several
+// shards, the field travels in rank.Candidate, which shard.go fills and cluster/internal/searchrpc encodes.
 package search

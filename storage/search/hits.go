@@ -9,8 +9,8 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// maxKeptMetadata bounds the bytes of metadata that a search keeps of the documents which it has looked at. These may
-// be thousands, and only filters and hits need their metadata.
+// maxKeptMetadata limits the total bytes of document metadata that a search keeps in memory. A search may read
+// thousands of documents, but needs their metadata only to evaluate a filter or to return a hit.
 const maxKeptMetadata = 256 << 10
 
 // foundDocument is a document and what a search knows about it.
@@ -18,11 +18,11 @@ type foundDocument struct {
 	*snippet.Document
 	// stripped says that Document lacks its metadata: see wholeDocument.
 	stripped bool
-	// shown is the whole document, once it is that of a hit.
+	// shown is the document with its metadata. It is nil until a hit in this document is read for the response.
 	shown *snippet.Document
-	// indexes maps the numbers of its snippets to their indexes. It is nil until currentIndex needs it.
+	// indexes maps snippet numbers to indexes within the document. It is nil until currentIndex needs it.
 	indexes map[uint64]int
-	// isConversation caches the result of the method of that name.
+	// isConversation caches the result of searcher.isConversation.
 	isConversation *bool
 }
 
@@ -40,7 +40,8 @@ func (x *searcher) document(number uint64) (*foundDocument, error) {
 	return d, err
 }
 
-// documentByID returns a document that an index names, perhaps without its metadata.
+// documentByID returns a document, possibly without its metadata. The id comes from an index, so a missing document is
+// reported as corruption.
 func (x *searcher) documentByID(id string) (*foundDocument, error) {
 	if d := x.docs[id]; d != nil {
 		return d, nil
@@ -73,7 +74,8 @@ func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, 
 	return found, d, nil
 }
 
-// shownDocument is wholeDocument for a hit. The hits of a document share its metadata, which is charged once.
+// shownDocument is like wholeDocument, for the document of a hit in the response. All hits in a document share one copy
+// of its metadata, so the request's memory meter is charged for the metadata only once.
 func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, error) {
 	if found := x.docs[id]; found != nil && found.shown != nil {
 		return found, found.shown, nil
@@ -86,14 +88,14 @@ func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, 
 	return found, whole, x.meter.Charge(x.ctx, len(whole.Metadata))
 }
 
-// forgetShown drops the whole documents of the hits.
+// forgetShown drops the documents that shownDocument has cached.
 func (x *searcher) forgetShown() {
 	for _, found := range x.docs {
 		found.shown = nil
 	}
 }
 
-// keepDocument returns what the search keeps of a document.
+// keepDocument returns the cache entry for a document. It leaves out metadata that would exceed maxKeptMetadata.
 func (x *searcher) keepDocument(d *snippet.Document) *foundDocument {
 	if x.metadataBytes+len(d.Metadata) <= maxKeptMetadata {
 		x.metadataBytes += len(d.Metadata)
@@ -177,7 +179,7 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 	return x.meter.Charge(x.ctx, whole.MemoryBytes()-len(whole.Metadata)+len(content)+len(shown.Vector))
 }
 
-// readScores fills in the scores that a hit shows beside that of its rank.
+// readScores fills in a hit's similarity, text score and relevance.
 func (x *searcher) readScores(shown *snippet.Hit, number uint64) error {
 	similarity, hasSimilarity, err := x.similarity(number)
 	if err != nil {

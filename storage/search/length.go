@@ -5,7 +5,7 @@ import (
 	"github.com/snipdb/snipdb/storage/rank"
 )
 
-// openingSnippets is how many snippets at the beginning of a document must show whether it is a conversation.
+// openingSnippets is how many of a document's first snippets are read, at most, to decide if it is a conversation.
 const openingSnippets = 6
 
 // LongTurnWords returns rank.Candidate.LongTurnWords of a hit. That depends only on the hit's document, so it is the
@@ -19,7 +19,8 @@ func (r ranked) LongTurnWords(hit rank.Scored) (int, error) {
 	if words == 0 || sure {
 		return words, nil
 	}
-	// The label may be a name, or the keyword of an article.
+	// The label at the start of the text may be a speaker's name, or just a keyword in an article. So the text counts
+	// as a turn only if its document is a conversation.
 	d, err := r.x.documentByID(string(t.DocumentID))
 	if err != nil {
 		return 0, err

@@ -46,8 +46,8 @@ func (x *searcher) names() text.Names {
 	return *x.queryNames
 }
 
-// capForSimilarName returns the highest relevance of a text that may have a similar name instead of one of the
-// query's, such as Kirsten for Kristen.
+// capForSimilarName returns the upper limit for the relevance of a text. The limit is 1 unless the text may have a
+// similar name in place of a name in the query, such as Kirsten for Kristen.
 func (x *searcher) capForSimilarName(content string) float64 {
 	if !x.names().MayBeMixedUpIn(content) {
 		return 1
@@ -63,7 +63,8 @@ func (x *searcher) capForSimilarName(content string) float64 {
 
 // mayShareOnlyName reports whether a name may be all that a snippet has of the query, and what makes it relevant.
 func (x *searcher) mayShareOnlyName(content string) bool {
-	if x.q.VectorWithoutNames && text.IsTurn(content) { // the vector for turns doesn't have the name
+	// A turn is compared with the vector of the query without names, so a name can't inflate its similarity.
+	if x.q.VectorWithoutNames && text.IsTurn(content) {
 		return false
 	}
 	return text.MayShareOnlyName(cmp.Or(x.parsed, x.q.Text), content)

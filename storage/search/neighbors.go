@@ -11,9 +11,9 @@ import (
 // This file reads the snippets around a hit: its neighbours, and the snippet that names its page.
 
 const (
-	// neighborBytes is the memory of a neighbour without its text, here and in the response.
+	// neighborBytes is the memory that a neighbour takes in the search and in the response, not counting its text.
 	neighborBytes = 96
-	// maxCuts bounds how many snippets placeOf goes back.
+	// maxCuts limits how many preceding snippets placeOf reads to find a heading.
 	maxCuts = 16
 )
 
@@ -28,7 +28,7 @@ func (x *searcher) readNeighbors(hit *snippet.Hit) (err error) {
 	return err
 }
 
-// neighbors reads the snippets with the indexes from to to-1, and charges them to the request.
+// neighbors reads a document's snippets with indexes in [from, to), and charges their memory to the request.
 func (x *searcher) neighbors(d *snippet.Document, from, to int) ([]snippet.Neighbor, error) {
 	if from >= to {
 		return nil, nil
@@ -56,8 +56,9 @@ func (x *searcher) neighbors(d *snippet.Document, from, to int) ([]snippet.Neigh
 	return found, nil
 }
 
-// placeOf returns the page or slide of a snippet, which its heading nearly always names. But an upload cuts a snippet
-// again if it exceeds the model's window, and then only the first part has the heading. Only the other parts cost reads.
+// placeOf returns the page or slide of a snippet. The snippet's own heading nearly always names the place, so nothing
+// has to be read. But an upload splits a snippet that exceeds the model's window, and only the first part keeps the
+// heading. For a later part, placeOf reads the preceding snippets until it finds the heading.
 func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snippet.Place, error) {
 	var none snippet.Place
 	place := snippet.PlaceOf(d.Metadata, content)
@@ -73,7 +74,8 @@ func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snip
 		if err != nil {
 			return none, err
 		}
-		if !mayEndAtCut(previous.Content) { // a text that was added to the document is on no page
+		// A snippet that doesn't continue the previous one was added to the document separately, and is on no page.
+		if !mayEndAtCut(previous.Content) {
 			break
 		}
 		place = snippet.PlaceOf(d.Metadata, string(previous.Content))
@@ -81,11 +83,12 @@ func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snip
 	return place, nil
 }
 
-// mayEndAtCut reports whether the next snippet may continue this one. The importer trims whole snippets. A cut follows
-// white space or a Chinese full stop, unless the second half of the text has neither, as with a long URL.
+// mayEndAtCut reports whether a snippet may be a part of a split text that the next snippet continues. An unsplit
+// snippet never ends in white space, because the importer trims it. A text is split after white space or a Chinese full
+// stop, unless the second half of the part has neither, as with a long URL.
 func mayEndAtCut(content []byte) bool {
 	last, _ := utf8.DecodeLastRune(content)
-	// The cut may have moved back to the start of a character, which also moves the middle.
+	// A cut inside a UTF-8 character moves back to the character's start. Allow for these bytes in finding the middle.
 	middle := min((len(content)+utf8.UTFMax)/2, len(content))
 	return unicode.IsSpace(last) || last == '。' || !bytes.ContainsAny(content[middle:], " \n")
 }

@@ -2,23 +2,27 @@ package search
 
 import "github.com/snipdb/snipdb/storage/rank"
 
-// A hit's text row names its document. But texts lie on disk in the order of their arrival, so each costs a read, while
-// an owner's meta rows lie together. Places therefore asks the meta rows which hits are worth reading.
+// Places must find the hits that belong to certain documents. A hit's text row names its document, but texts are stored
+// in order of arrival, so each text costs a disk read. The meta rows, which list a document's snippet numbers, are
+// stored together for each owner. So Places first lists the documents' snippets from the meta rows, and then reads the
+// texts of only those hits.
 const (
-	// minSnippetsForListing is the number of searched snippets from which that pays. The texts of fewer are soon cached.
+	// minSnippetsForListing is the smallest number of searched snippets for which reading the meta rows pays off. With
+	// fewer snippets, all texts are soon cached anyway.
 	minSnippetsForListing = 256
 	// maxListedSnippets bounds the meta rows that a search reads.
 	maxListedSnippets = 2048
 )
 
-// Places reads as little as it can, because it is called for every hybrid search. Only a document with several snippets
-// has neighbours. So it reads nothing if the collection has no such document, and otherwise the first few hits and the
-// other hits in their documents, whose texts may begin a section.
+// Places implements rank.Source. It reads as little as it can, because hybrid searches call it by default. Only
+// snippets in a document with several snippets have neighbours, so Places reads nothing if the collection has no such
+// document. Otherwise it reads hits[:few] and the other hits in the same documents. It needs their texts to see whether
+// they begin a section.
 func (r ranked) Places(hits []rank.Scored, few int) ([]rank.Place, error) {
 	if r.x.textIndex.OneSnippetEach(r.x.view.Index()) {
 		return nil, nil
 	}
-	docs := map[string]*foundDocument{} // of the first few hits, with several snippets
+	docs := map[string]*foundDocument{} // the documents of hits[:few] that have several snippets
 	for _, hit := range hits[:few] {
 		d, err := r.x.documentOf(hit)
 		if err != nil {

@@ -10,8 +10,8 @@ import (
 // ranked adapts a searcher to rank.Source, which documents the methods.
 type ranked struct{ x *searcher }
 
-// Package rank looks up these methods of its Source by type assertions. Without them, recency would ignore renewals,
-// and long turns would keep their scores.
+// Package rank looks up these methods of its Source by type assertions. If ranked lacked the methods, recency would
+// silently ignore renewals, and long turns wouldn't be demoted.
 var _ interface {
 	Written(hit rank.Scored) (int64, error)
 	LongTurnWords(hit rank.Scored) (int, error)

@@ -62,7 +62,8 @@ func (x *searcher) textRelevance(number uint64) (float64, error) {
 		if namesDate {
 			timeMs = *x.understanding.Around.Since
 		}
-		// The score of a hit that names the date counts it already, unless the query has other words: "yesterday".
+		// If the hit names the date, its text score already includes the date's words, so the date isn't counted again.
+		// The exception is a relative date such as "yesterday", which the hit names in other words than the query.
 		if !namesDate || language.IsRelativeDate(x.understanding.DateWords) {
 			relevance = rank.DatedRelevance(score, x.index.Expected, x.index.ExpectedOfDate, snippets,
 				x.understanding.Around, timeMs)

@@ -94,15 +94,17 @@ type searcher struct {
 	sources Sources
 	view    fullView
 	ctx     context.Context     // ends the search
-	meter   snippet.Meter       // is charged for the hits
+	meter   snippet.Meter       // accounts for the memory of the hits
 	coll    *snippet.Collection // nil: there is no such collection
 	q       *snippet.Search
 
-	// textIndex is the collection's text index. Every search has it, because it also counts snippets and vectors.
+	// textIndex is the collection's text index. Even a search by vector needs it, for the counts of snippets
+	// and vectors.
 	textIndex *textindex.Search
 	// counts are those of the searched owners together.
 	counts textindex.Counts
-	// knownOwners are the searched owners that have ever had a document, or nil if the whole collection is searched.
+	// knownOwners are the searched owners that have counts in the text index, or nil if the whole collection
+	// is searched.
 	knownOwners []snippet.Owner
 
 	// index and textQuery are nil in a search by vector.
@@ -220,7 +222,8 @@ func (x *searcher) result() (*snippet.SearchResult, error) {
 	return result, nil
 }
 
-// lastingVectors counts the searched snippets with a vector, unless these are about to be dropped.
+// lastingVectors returns how many of the searched snippets have a vector. It returns 0 while the collection's old
+// vectors are being dropped so that it can be embedded again.
 func (x *searcher) lastingVectors() int64 {
 	if x.coll != nil && x.coll.StaleBelow > 0 {
 		return 0
@@ -248,7 +251,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	result.Exact = x.isExact() // only the ranking shows whether it was approximate
+	result.Exact = x.isExact() // check again, because the ranking may have used an approximation
 	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
 	result.Hits = make([]snippet.Hit, len(page))
 	for i, hit := range page {
@@ -257,13 +260,14 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 		}
 	}
 	if len(x.knownOwners) == 1 {
-		// This runs under the owner's permit, so other owners don't pay for it. The result doesn't depend on it.
+		// Prefetching runs under this owner's permit, so other owners don't pay for it. An error is ignored, because
+		// the result is already complete.
 		_ = x.view.Prefetch(x.ctx, x.coll.ID, x.knownOwners[0], x.counts.Snippets)
 	}
 	return result, nil
 }
 
-// isExact reports whether no hit was missed.
+// isExact reports whether the search is certain to have missed no hit.
 func (x *searcher) isExact() bool {
 	phrasesUnverified := x.index != nil && x.index.Partial
 	return !x.approximated && !x.outdated && !phrasesUnverified

@@ -50,7 +50,7 @@ func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) erro
 	}
 	defer context.AfterFunc(ctx, p.cancel)()
 	p.x.meter = snippet.MeterOf(ctx)
-	defer p.x.forgetShown() // they are charged only to this step
+	defer p.x.forgetShown() // the documents of the hits are charged only to this step's meter, so they must not stay
 	if err := do(p.x); err != nil {
 		return cmp.Or(ctx.Err(), err)
 	}
@@ -194,7 +194,8 @@ const fullLists = 32
 // candidates returns what the coordinator must know of hits to merge them with those of other shards.
 func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 	list := make([]rank.Candidate, len(hits))
-	full := len(hits) <= fullLists && x.q.Neighbors == 0 // only the hits of the page need their neighbours
+	// If neighbours are wanted, leave the hits to Fetch, so that neighbours are read only for the final page.
+	full := len(hits) <= fullLists && x.q.Neighbors == 0
 	for i, hit := range hits {
 		candidate := &list[i]
 		candidate.Number = hit.Number
@@ -271,7 +272,7 @@ func (x *searcher) readSortKey(candidate *rank.Candidate) error {
 		return err
 	}
 	candidate.ID = string(t.DocumentID)
-	candidate.Index = t.Index // correctIndexes corrects it where that matters
+	candidate.Index = t.Index // may be out of date; correctIndexes updates it if the ranking needs it
 	if score, ok := x.textScores.of(candidate.Number); ok {
 		candidate.Text = &score
 	}
@@ -285,9 +286,9 @@ func (x *searcher) readSortKey(candidate *rank.Candidate) error {
 	return err
 }
 
-// correctIndexes corrects the indexes of candidates, whose snippets may have moved since their texts were written. That
-// costs a read of the document, and an index is only compared with others of the same document, to break a tie or to
-// find neighbours. So a document's only candidate is left as it is.
+// correctIndexes updates Candidate.Index for snippets that have moved within their documents since their texts were
+// written. An update costs a read of the document. The ranking compares indexes only within a document, to break a tie
+// or to find neighbours. So a document's only candidate usually needs no update.
 func (x *searcher) correctIndexes(sides ...[]rank.Candidate) error {
 	firstNumber := map[string]uint64{} // by document id
 	hasSeveral := map[string]bool{}

@@ -7,8 +7,8 @@ import (
 	"github.com/snipdb/snipdb/storage/rank"
 )
 
-// This file finds out whether a label is a speaker's where one snippet doesn't show it. Each shard looks only at its
-// own snippets, so several shards may decide differently from a single one.
+// This file decides whether a label, such as "Ana:", names a speaker, in cases where a single snippet isn't enough to
+// tell. Each shard looks only at its own snippets, so the decision may depend on how the data is sharded.
 
 // A search reads up to maxPassages passages for a label, each of up to passageSnippets snippets. It gives up
 // after maxSkipped snippets that aren't worth a passage.
@@ -92,12 +92,13 @@ func (x *searcher) passageOf(number uint64) ([]uint64, error) {
 	return x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, from, min(from+passageSnippets, d.SnippetCount))
 }
 
-// resolveLabel changes the trait Labelled to ByOther if the other snippets with that label show a speaker.
+// resolveLabel changes the trait Labelled to ByOther if other snippets with the same label show that the
+// label names a speaker.
 func (x *searcher) resolveLabel(traits rank.Traits, content string) (rank.Traits, error) {
 	if traits&rank.Labelled == 0 || len(x.understanding.Speakers) == 0 {
 		return traits, nil
 	}
-	// The filter is left out: a label is a person's whichever of their turns are searched.
+	// Ignore the search's filter: whether a label names a person doesn't depend on which turns the filter keeps.
 	unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
 	speaks, err := x.labels.IsSpeaker(x.q.Text, content, x.counts.Snippets, unfiltered)
 	if err != nil {

@@ -14,7 +14,8 @@ func (x *searcher) first(top *rank.Top, want int) ([]rank.Scored, error) {
 	return x.firstOf(hits, cut, want)
 }
 
-// firstOf is like first, for a sorted list. cut means that the list lacks some hits that are tied with its last.
+// firstOf is like first, but takes a sorted list. cut means that the list was truncated within a tie: it lacks some
+// hits that have the same score as its last hit.
 func (x *searcher) firstOf(hits []rank.Scored, cut bool, want int) ([]rank.Scored, error) {
 	// Ordering ties costs a read for each. A fusion by scores gives the same result in any order, but reciprocal rank
 	// fusion doesn't, and a coordinator needs sorted lists to merge them.

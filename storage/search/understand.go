@@ -16,7 +16,7 @@ func (x *searcher) clues() (rank.Clues, error) {
 	if x.index == nil {
 		return rank.Clues{}, nil
 	}
-	if !x.q.OnlyUnderstand { // which looks up too few words to pay for an index
+	if !x.q.OnlyUnderstand { // an OnlyUnderstand search looks up too few words to justify building an index
 		x.textIndex.IndexTinyOwners(x.ctx, x.index)
 	}
 	clues, err := rank.FindClues(x.q, x.keptWith, x.created)

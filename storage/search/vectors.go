@@ -39,12 +39,14 @@ const maxStoredBytes = 4 << 30
 // pointReadCost is how many stored vectors a scan reads in the time that it takes to find one by its snippet number.
 const pointReadCost = 8
 
-// chooseGeneration makes the search use the waiting generation, if the query has only that one's dimension.
+// chooseGeneration switches the search to the collection's waiting generation of vectors, if the dimension of the
+// query's vector matches that generation and not the current one.
 func (x *searcher) chooseGeneration() {
 	waiting, known := x.coll.Identify(x.q.Vector.Dimension(), "")
 	if waiting && known {
 		x.coll = x.coll.Waiting()
-		x.counts.Embedded = min(x.counts.Snippets, int64(x.coll.Embedded)) // among owners, only an upper bound
+		// For a search within owners this is only an upper bound, because coll.Embedded counts the whole collection.
+		x.counts.Embedded = min(x.counts.Snippets, int64(x.coll.Embedded))
 	}
 }
 
@@ -116,8 +118,9 @@ func (x *searcher) minSimilarity() float64 {
 
 // nearest returns the want snippets with the nearest vectors, or all if there are fewer; then all is true.
 func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
-	// A search that begins with post-filtering stays exact, or its order would change when the filter is resolved.
-	// That isn't worth reading all vectors from the disk, so a search of spilled vectors accepts the change.
+	// A search that begins with post-filtering doesn't use the approximate index, because the order of its hits would
+	// change once the filter is resolved. The exception is a search of vectors that are spilled to disk: an exact scan
+	// would read them all, which costs more than a stable order is worth.
 	x.approximate = x.approximate && x.cached != nil && (!x.unresolved() || x.cached.Spilled())
 	switch {
 	case x.query == nil: // the collection has no vectors
@@ -177,7 +180,8 @@ func (x *searcher) nearestExact(want int, before []rank.Scored) ([]rank.Scored, 
 }
 
 // approximateMatches searches the approximate index for k matches that the filter keeps. While the filter is
-// unresolved, it asks for ever more matches, and post-filters them. ok is false if an exact scan is the better choice.
+// unresolved, it asks for four times as many matches in each round, until k of them pass the filter. The result may
+// then include matches that don't pass. ok is false if an exact scan is the better choice.
 func (x *searcher) approximateMatches(k int, effort vector.Effort) (matches []vector.Match, ok bool, err error) {
 	for depth := 4 * k; x.unresolved(); depth *= 4 {
 		matches, ok, err = x.filteredCache().Approximate(x.ctx, depth, effort)

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// retryAfter is when flushes, merges and rebuilds are tried again after one has failed.
+// retryAfter is how long the background goroutine waits before it retries a failed flush, merge or rebuild.
 const retryAfter = time.Minute
 
 // run is the background goroutine. It ends when the database is closed.
 func (w *Indexes) run(ctx context.Context) {
 	defer close(w.done)
 	var retry <-chan time.Time // nil unless maintain has failed
-	// A signal on work and a purge are followed by maintain. The other requests only fill caches, so they skip it, and
-	// their failure is only logged.
+	// The loop calls maintain after a signal on w.work, a timer or a purge. The other requests only fill caches, so
+	// they skip maintain, and their errors are only logged.
 	for {
 		select {
 		case <-ctx.Done():
@@ -97,7 +97,7 @@ func (w *Indexes) maintainCollection(ctx context.Context, id uint32, c *collecti
 	w.mu.RLock()
 	x := c.current
 	wanted := c.analyzer
-	alive := w.colls[id] == c // maintain works on a copy of the map
+	alive := w.colls[id] == c // the collection may have been deleted since maintain copied the map
 	damaged := c.damaged
 	rebuildAfter := c.rebuildAfter
 	w.mu.RUnlock()

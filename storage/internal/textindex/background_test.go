@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Each attempt logs an error, and may leave the rows of half a segment on the disk.
+// Retries must be rare, because each failed attempt logs an error and may leave half a segment on the disk.
 func TestAFailedRewriteIsRetriedOnlyAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t, Options{SegmentSnippets: 90})

@@ -26,10 +26,10 @@ type postingsCache struct {
 	mu    sync.RWMutex
 	parts map[partID]*partCache
 	bytes int64
-	// target is the size that eviction keeps. It is less than limit while memory is short.
+	// target is the size above which entries are evicted. It is less than limit while memory is short.
 	target int64
-	// These are the parts of bytes that the owner filters, the indexes of small owners and the dictionaries take. evict
-	// can't free them. Their limits add up to less than limit.
+	// These fields count the memory of the owner filters, the indexes of small owners and the dictionaries. The field
+	// bytes includes all three, but evict can't free them. Their own limits add up to less than limit.
 	filterBytes, ownerIndexBytes, dictionaryBytes int64
 }
 
@@ -37,8 +37,8 @@ type postingsCache struct {
 type partID struct {
 	coll, build uint32
 	form        cachedForm
-	// id is the id of a segment, or the first number of a delta. For a range of a wide segment, the upper half has the
-	// index of the range.
+	// id is the id of a segment, or the first snippet number of a delta. If a search splits a wide segment into ranges,
+	// the upper 32 bits hold the index of the range.
 	id uint64
 }
 
@@ -58,8 +58,9 @@ type partCache struct {
 	// filter is nil until it is built, and lookups counts the lookups without it. They don't need mu.
 	filter  atomic.Pointer[ownerFilter]
 	lookups atomic.Uint64
-	// dictionary may be nil, and reads counts the point reads without it. Only the form segmentLists has them, for all
-	// searches. mu is held to replace the dictionary.
+	// dictionary is the segment's dictionary, or nil. reads counts the point reads made while there was no dictionary.
+	// All searches use these two fields in the partCache of the form segmentLists, even if they read another form.
+	// Replacing the dictionary requires mu.
 	dictionary atomic.Pointer[dictionary]
 	reads      atomic.Uint64
 }
@@ -172,7 +173,7 @@ func (p *partCache) replace(term string, e *cacheEntry) {
 	if p.terms == nil { // the part was dropped
 		return
 	}
-	if e.memory() > c.target-c.reservedBytes() { // it wouldn't fit even if all others were evicted
+	if e.memory() > c.target-c.reservedBytes() { // e wouldn't fit even if all other entries were evicted
 		return
 	}
 	if old := p.terms[term]; old != nil {
@@ -190,7 +191,7 @@ func (c *postingsCache) setTarget(bytes int64) {
 	c.shrink()
 }
 
-// shrink evicts entries until the cache has its target size, or none is left. The caller holds mu.
+// shrink evicts entries until the cache is within its target size, or no entry is left. The caller holds mu.
 func (c *postingsCache) shrink() {
 	c.shrinkDictionaries()
 	for c.bytes > max(c.target, c.reservedBytes()) {
@@ -198,13 +199,13 @@ func (c *postingsCache) shrink() {
 	}
 }
 
-// reservedBytes returns the part of bytes that isn't in entries. The caller holds mu.
+// reservedBytes returns the memory that evicting entries can't free. The caller holds mu.
 func (c *postingsCache) reservedBytes() int64 {
 	return c.filterBytes + c.ownerIndexBytes + c.dictionaryBytes
 }
 
-// evict visits entries in random order until the cache has its target. An entry that was used since the last visit gets
-// a second chance, and the others are dropped.
+// evict visits entries in random order until the cache is within its target size. An entry that was used since the last
+// visit gets a second chance. The other visited entries are dropped.
 func (c *postingsCache) evict() {
 	for _, part := range c.parts { // the order of a map is random
 		for term, e := range part.terms {

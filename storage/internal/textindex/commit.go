@@ -23,7 +23,7 @@ type Changes struct {
 	SeveralSnippets []uint32
 	// Dropped are the deleted collections.
 	Dropped []uint32
-	// These say that the Options of the same names hold after this commit.
+	// Each of these flags turns on the field of Options with the same name, once this commit is written.
 	ReindexesTitles, PacksRows bool
 }
 
@@ -35,10 +35,11 @@ type Collection struct {
 
 // Text is the text of a snippet.
 type Text struct {
-	Collection     uint32
-	Owner          snippet.Owner
-	Number         uint64
-	Title, Content string // Title is the document's. Changes.Removed needs neither
+	Collection uint32
+	Owner      snippet.Owner
+	Number     uint64
+	// Title is the document's title. Both fields may be empty in Changes.Removed.
+	Title, Content string
 }
 
 // Embedded is a change in the number of an owner's vectors.
@@ -215,7 +216,8 @@ func (c *commit) add(texts []tokenizedText) error {
 
 // add adds a text to the newest delta, and returns by how many bytes the delta grew.
 func (x *Index) add(t queuedText) int {
-	// An index that is being built has had no search, but may replace one that has many.
+	// Invert the text at once if a search is likely soon. That includes an index that is being built: nobody has
+	// searched it yet, but it may replace an index that is searched often.
 	eager := x.queries.within(recentSearchTime) || x.building.Load()
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -253,8 +255,9 @@ func (c *commit) remove(gone *Text) error {
 	return nil
 }
 
-// lengthOf returns the number of plain tokens of a text that the commit removes. Its phrase signature has a byte for
-// each, which usually saves reading the text. A text that this commit has added can't be read, but is in the delta.
+// lengthOf returns the number of plain tokens in a text that the commit removes. A phrase signature has one byte per
+// token, so the text is read only if its signature isn't in memory. A text that this same commit has added isn't in the
+// database yet, but the delta knows its length.
 func (c *commit) lengthOf(x *Index, number uint64) (int64, error) {
 	if length := x.signatureLength(number); length > 0 {
 		return int64(length), nil

@@ -41,11 +41,12 @@
 //	purge.go        removing the terms of deleted snippets
 //	verify.go       comparing an index with the texts
 //
-// Invariant W1: a commit is in the index before it is in the database. So the index has everything that a view has. It
-// may have newer snippets too, which a search skips by their numbers and positions.
+// Invariant W1: a commit is applied to the index before it is written to the database. So the index has everything that
+// a view has. The index may also have newer changes, which a search ignores: it recognizes newer snippets by their
+// numbers, and newer deletions by their Raft indexes.
 //
-// Invariant W2: a segment has only committed texts. Its rows exist before a state refers to it, and are deleted when no
-// new view can get that state.
+// Invariant W2: a segment has only committed texts. A segment's rows are written before an indexState refers to the
+// segment, and are deleted only when no new view can be paired with that indexState.
 package textindex
 
 import (
@@ -80,7 +81,7 @@ type Reader interface {
 	Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 	// All yields the rows with keys in [lo, hi), without filling the block cache.
 	All(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
-	// Scan is All, but fills the block cache.
+	// Scan is like All, but fills the block cache.
 	Scan(ctx context.Context, lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte]
 }
 

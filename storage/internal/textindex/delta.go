@@ -11,29 +11,33 @@ import (
 )
 
 // To invert a text is to add it to the posting list of each of its terms. While nobody searches an index, commits only
-// tokenize their texts and queue them in a backlog, which the next search or flush inverts. That is cheaper, because
-// the posting lists then stay in the CPU's caches, and the texts that were deleted meanwhile are skipped.
+// tokenize their texts and queue them in a backlog, which the next search or flush inverts. Inverting in bulk is
+// cheaper, because the posting lists stay in the CPU's caches, and texts that were deleted meanwhile are skipped.
 //
-// Invariant W5: a search inverts the backlogs before it compares Swaps. Whoever skips a deleted text counts a swap
-// first. So a search whose view is old enough to have that text starts again with a newer view.
+// Invariant W5: a search inverts the backlogs before it checks whether Swaps has changed, and invert increments Swaps
+// before it skips a deleted text. So if a search's view is old enough to contain the skipped text, the search sees the
+// change and starts again with a newer view.
 
-// recentSearchTime is how long after a search the commits keep an index ready for the next one.
+// recentSearchTime is how long after a search another search is expected. During that time, commits invert their texts
+// at once. If the search read the segments, deltas are also flushed at their usual size.
 const recentSearchTime = 5 * time.Second
 
-// delta has the texts that are in no segment: the inverted ones, followed by the backlog.
+// delta holds the texts that aren't in a segment yet: first the inverted texts, and then the backlog.
 type delta struct {
 	*text.Delta
 	// inverting is held while the backlog is inverted. It is taken before mu, and commits never wait for it.
 	inverting sync.Mutex
 
 	mu sync.Mutex
-	// backlog is sorted by number. A text leaves it only after it is inverted.
+	// backlog is sorted by snippet number. A text stays in the backlog until it has been inverted.
 	backlog []queuedText
-	// backlogBytes is the memory that the backlog takes now, and expectedBytes what it will take when it is inverted.
+	// backlogBytes is the memory that the backlog takes now. expectedBytes estimates the memory that its texts will
+	// take once they are inverted.
 	backlogBytes, expectedBytes int
 	// sample is an index of some random texts of the backlog, or nil. See estimateBytes.
 	sample *text.Delta
-	// burstEnd is when the delta must be flushed. It is zero until the delta has its usual size.
+	// burstEnd is the deadline for flushing a delta that keeps growing in a burst of writes. It is zero until the delta
+	// reaches the size at which deltas are usually flushed.
 	burstEnd time.Time
 }
 
@@ -69,16 +73,17 @@ func addMeasured(index *text.Delta, t queuedText) int {
 	return index.Bytes() - before
 }
 
-// One in sampleInterval texts is sampled, and at least one for about every sampleIntervalBytes of long texts.
+// On average, estimateBytes samples one in sampleInterval texts. It samples long texts more often: about one text for
+// every sampleIntervalBytes of tokens.
 const (
 	sampleInterval      = 16
 	sampleIntervalBytes = 128 << 10
 )
 
-// estimateBytes returns a text's contribution to expectedBytes. The length of a text says little about that: a list of
-// unique ids takes ten times the memory of prose. So a random sample is inverted, and each of its texts stands for
-// those that were passed over. The sum tends to be too high, because a sample has more new terms per text than the
-// whole. The caller holds mu.
+// estimateBytes returns how much a text adds to expectedBytes. Length is a poor predictor: once inverted, a list of
+// unique ids takes ten times the memory of prose. So estimateBytes inverts a random sample. If one in n texts is
+// sampled, a sampled text counts n times its measured size, and the other texts count 0. The sum tends to be too high,
+// because a sample has more new terms per text than the whole backlog. The caller holds mu.
 func (d *delta) estimateBytes(t queuedText) int {
 	interval := min(sampleIntervalBytes/(t.bytes+1)+1, sampleInterval)
 	if rand.IntN(interval) != 0 {
@@ -92,7 +97,7 @@ func (d *delta) estimateBytes(t queuedText) int {
 	return interval * bytes
 }
 
-// reservedBytes returns the memory that the backlog needs before or after it is inverted. The caller holds mu.
+// reservedBytes returns the larger of the backlog's sizes before and after inversion. The caller holds mu.
 func (d *delta) reservedBytes() int { return max(d.backlogBytes, d.expectedBytes) }
 
 // Bytes returns the approximate memory of the delta, including what its backlog will take.
@@ -102,7 +107,7 @@ func (d *delta) Bytes() int {
 	return d.Delta.Bytes() + d.reservedBytes()
 }
 
-// Snippets returns how many numbers the delta covers, including those of its backlog.
+// Snippets returns how many snippet numbers the delta covers, including its backlog.
 func (d *delta) Snippets() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -131,9 +136,9 @@ func (d *delta) length(number uint64) int {
 	return d.Signatures().Length(number)
 }
 
-// release gives up the memory that is reserved for the postings of a deleted text, and returns by how many bytes the
-// delta shrank. Postings take about as much as tokens. The text's terms stay reserved, because other texts may have
-// them.
+// release reduces the memory that is reserved for the backlog when a queued text is deleted. It returns by how many
+// bytes the delta shrank. It assumes that the text's postings would have taken as much memory as its tokens. The memory
+// for the text's terms stays reserved, because other texts may have the same terms.
 func (d *delta) release(number uint64) int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -147,7 +152,8 @@ func (d *delta) release(number uint64) int {
 // invertBatch is how many texts are inverted before their tokens are freed.
 const invertBatch = 256
 
-// nextBatch removes the first done texts from the backlog, and returns some of the next. The caller holds inverting.
+// nextBatch removes the previous batch, whose length is done, from the backlog. It returns the next batch of texts to
+// invert. The caller holds d.inverting.
 func (d *delta) nextBatch(done int) []queuedText {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -162,8 +168,9 @@ func (d *delta) nextBatch(done int) []queuedText {
 	return d.backlog[:min(len(d.backlog), invertBatch)]
 }
 
-// invert empties the backlog of a delta. It skips the texts that are deleted at the Raft index at, which the database
-// must have reached. Commits go on meanwhile, but they queue texts far more slowly than this inverts them.
+// invert inverts the texts in a delta's backlog until the backlog is empty. It skips texts that were deleted up to the
+// Raft index at, which the database must have reached. Commits keep queueing texts meanwhile, but inverting is far
+// faster, so the loop ends.
 func (w *Indexes) invert(d *delta, tombstones *text.Tombstones, at uint64) {
 	d.inverting.Lock()
 	defer d.inverting.Unlock()
@@ -171,19 +178,20 @@ func (w *Indexes) invert(d *delta, tombstones *text.Tombstones, at uint64) {
 		for _, t := range batch {
 			if tombstones.Has(t.number, at) {
 				w.invalidateViewsBefore(at)
-				t.tokens = text.Tokens{} // the delta must still cover the number
+				t.tokens = text.Tokens{} // add an empty text, because the delta must still cover this snippet number
 			}
 			d.Add(t.number, t.owner, t.tokens)
 		}
 	}
 }
 
-// invalidateViewsBefore makes the searches start again that are beginning with a view from before the Raft index at
-// (W5). One swap for each Raft index is enough. With a swap for each of many collections, searches would run out of
-// tries.
+// invalidateViewsBefore increments Swaps, so that a search that is just beginning with a view older than the Raft index
+// at starts again (W5). One increment per Raft index is enough. If each of many collections caused an increment,
+// searches would run out of retries.
 func (w *Indexes) invalidateViewsBefore(at uint64) {
 	if w.invalidatedBefore.Load() < at {
-		w.swaps.Add(1) // first, because another goroutine that sees the new index relies on this swap
+		// This must precede the Store, because a goroutine that sees the stored value skips its own increment.
+		w.swaps.Add(1)
 		w.invalidatedBefore.Store(at)
 	}
 }

@@ -106,7 +106,7 @@ func TestABacklogReservesTheMemoryOfItsPostings(t *testing.T) {
 		t.Errorf("%d bytes were reserved before a deletion, and %d after it", reserved, left)
 	}
 	f.found("1")
-	// The sample has a standard error of 6 %.
+	// The bounds are wide because the estimate comes from a random sample, with a standard error of 6 %.
 	if taken := f.Stats().WordDeltaBytes; reserved < taken/2 || reserved > 2*taken {
 		t.Errorf("the backlog has reserved %d bytes, and its postings take %d", reserved, taken)
 	}

@@ -11,22 +11,23 @@ import (
 	"time"
 )
 
-// dictionary is a hash table of all terms of a segment, with their short posting lists inlined, still encoded. A search
-// looks up each word of its query, the word's other forms and its speaker terms in every segment. Nearly all of these
-// are missing or have a few postings, so that the read from RocksDB would be most of their cost.
+// dictionary is an in-memory hash table of all terms of a segment. It also holds ("inlines") the short posting lists,
+// still encoded. A search looks up each word of its query, the word's other forms and its speaker terms in every
+// segment. Nearly all of these terms are absent or have few postings, so without a dictionary most of the cost of a
+// lookup is the read from RocksDB.
 //
-// It only saves time. The background goroutine builds it for a segment that searches keep reading, if there is room in
-// the postings cache. It is immutable, except for used.
+// A dictionary only saves time, and never changes a result. The background goroutine builds one for a segment that
+// searches keep reading, if the postings cache has room. A dictionary is immutable, except for the field used.
 type dictionary struct {
 	// slots use linear probing. At least one is free.
 	slots []dictionarySlot
-	// inlined has terms with their only chunks, as a packed row does.
+	// inlined holds the terms with short posting lists, each followed by its single chunk, encoded as in a packed row.
 	inlined []byte
 	// used is the time of the last search, in Unix seconds.
 	used atomic.Int64
 }
 
-// dictionarySlot stands for a term. It is free if at is 0.
+// dictionarySlot is a term's entry in the hash table. The slot is free if the field at is 0.
 type dictionarySlot struct {
 	hash uint32
 	// at is the term's offset in dictionary.inlined plus one, or notInlined.
@@ -38,11 +39,11 @@ const (
 	notInlined = math.MaxUint32
 	// All dictionaries together take at most 1/dictionaryShare of the postings cache.
 	dictionaryShare = 4
-	// The inlined postings of one segment take at most 1/inlinedShare of that, and at most maxInlinedBytes. So a large
-	// segment inlines only its shortest lists, or none, and leaves room for the others.
+	// The inlined postings of one segment take at most 1/inlinedShare of the limit for all dictionaries, and at most
+	// maxInlinedBytes. So a large segment inlines only its shortest lists, or none, and leaves room for other segments.
 	inlinedShare    = 8
 	maxInlinedBytes = 64 << 20
-	// A dictionary that no search has used for dictionaryIdleTime makes room for a new one.
+	// A dictionary that no search has used for dictionaryIdleTime may be evicted to make room for a new dictionary.
 	dictionaryIdleTime = time.Minute
 )
 
@@ -60,7 +61,7 @@ func (d *dictionary) nextSlot(i int) int {
 	return i + 1
 }
 
-// probe returns the first slot from i on that has a hash or is free.
+// probe returns the first slot, starting at i, that holds the given hash or is free.
 func (d *dictionary) probe(hash uint32, i int) int {
 	for d.slots[i].at != 0 && d.slots[i].hash != hash {
 		i = d.nextSlot(i)
@@ -68,13 +69,15 @@ func (d *dictionary) probe(hash uint32, i int) int {
 	return i
 }
 
-// find returns the only chunk of a term, which is empty if the segment lacks the term. known is false if the term's
-// rows must be read instead. The caller must not change the chunk.
+// find returns the inlined chunk with all postings of a term, or an empty chunk if the segment lacks the
+// term. If known is false, the dictionary can't answer, and the caller must read the term's rows. The caller
+// must not change the chunk.
 func (d *dictionary) find(term string) (chunk []byte, known bool) {
 	hash := termHash(term)
 	for i := d.probe(hash, d.firstSlot(hash)); d.slots[i].at != 0; i = d.probe(hash, d.nextSlot(i)) {
 		slot := d.slots[i]
-		if slot.at == notInlined { // it may be another term with the same hash, but the rows are always right
+		// The slot may belong to another term with the same hash. Reading the rows is correct in either case.
+		if slot.at == notInlined {
 			return nil, false
 		}
 		if found, postings, _, _ := cutPacked(d.inlined[slot.at-1:]); string(found) == term {
@@ -84,9 +87,9 @@ func (d *dictionary) find(term string) (chunk []byte, known bool) {
 	return nil, true
 }
 
-// prefetch loads what the dictionaries of some segments have for a term into the CPU's cache. A lookup mostly waits for
-// memory, and these loads overlap, unlike those of one lookup after the other. The result only keeps the compiler from
-// removing them.
+// prefetch loads a term's entries in the dictionaries of several segments into the CPU's cache. A lookup mostly waits
+// for memory. Here the waits overlap, whereas separate lookups would wait one after the other. The result has no
+// meaning: it only keeps the compiler from optimizing the loads away.
 func prefetch(parts []segmentPart, term string) (sum uint32) {
 	hash := termHash(term)
 	for i := range parts {
@@ -108,14 +111,14 @@ func (d *dictionary) bytes() int64 { return dictionaryBytes(len(d.slots), cap(d.
 
 func dictionaryBytes(slots, inlined int) int64 { return 8*int64(slots) + int64(inlined) }
 
-// slotsFor returns the size of a table that is three quarters full.
+// slotsFor returns how many slots a table needs so that the terms fill three quarters of it.
 func slotsFor(terms int) int { return terms + terms/3 + 1 }
 
 // dictionaryBuilder collects the terms of a segment.
 type dictionaryBuilder struct {
 	terms   []dictionarySlot
 	inlined []byte
-	// longest is the length of the longest chunk that is inlined. It is halved until inlined fits in maxInlined.
+	// Only chunks of fewer than longest bytes are inlined. longest is halved until inlined fits in maxInlined bytes.
 	longest, maxInlined int
 }
 
@@ -134,7 +137,7 @@ func (b *dictionaryBuilder) add(c storedChunk) {
 	}
 }
 
-// dropLongChunks compacts inlined in place.
+// dropLongChunks removes the chunks of b.longest or more bytes from b.inlined, in place.
 func (b *dictionaryBuilder) dropLongChunks() {
 	end := 0
 	for i := range b.terms {
@@ -166,9 +169,10 @@ func (b *dictionaryBuilder) finish() *dictionary {
 	return d
 }
 
-// countRead counts a point read of a segment without a dictionary. Building one reads every row, so as in the ski
-// rental problem, it is requested when searches have read about as many. If it isn't built, it is requested again
-// whenever the number of reads has doubled.
+// countRead counts a point read in a segment that has no dictionary. Building a dictionary reads every row of the
+// segment. So countRead requests one when searches have made about as many reads as the segment has rows (the
+// break-even rule of the ski rental problem). Until the dictionary is built, the request is repeated whenever the
+// number of reads has doubled.
 func (p *segmentPart) countRead() {
 	rows := p.segment.Bytes/packedRowBytes + 1
 	reads := p.lists.reads.Add(1)
@@ -194,7 +198,8 @@ func (w *Indexes) buildDictionary(ctx context.Context, r segmentRequest) error {
 		if c.last {
 			b.add(c)
 		}
-		if dictionaryBytes(slotsFor(len(b.terms)), len(b.inlined)) > room { // searches work without it
+		// Give up if the dictionary won't fit. Searches work without a dictionary.
+		if dictionaryBytes(slotsFor(len(b.terms)), len(b.inlined)) > room {
 			return nil
 		}
 	}
@@ -205,16 +210,17 @@ func (w *Indexes) buildDictionary(ctx context.Context, r segmentRequest) error {
 	return nil
 }
 
-// useDictionary returns the dictionary of a segment, or nil.
+// useDictionary returns the dictionary of a segment, or nil, and records the time of this use.
 func (p *partCache) useDictionary(now time.Time) *dictionary {
 	d := p.dictionary.Load()
-	if d != nil && d.used.Load() != now.Unix() { // a store by every search would make the cores fight over it
+	if d != nil && d.used.Load() != now.Unix() { // a store by every search would cause contention for the cache line
 		d.used.Store(now.Unix())
 	}
 	return d
 }
 
-// roomForDictionary returns the bytes that another dictionary may take in place of the idle ones, and the limit of all.
+// roomForDictionary returns how many bytes a new dictionary may take if the idle dictionaries are evicted, and the
+// limit for all dictionaries together.
 func (c *postingsCache) roomForDictionary(now time.Time) (room, limit int64) {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -243,7 +249,8 @@ func (p *partCache) putDictionary(d *dictionary, now time.Time) {
 	c.shrink()
 }
 
-// shrinkDictionaries drops the least recently used dictionaries until the rest fits its share. The caller holds mu.
+// shrinkDictionaries drops the least recently used dictionaries until the remaining ones take at most 1/dictionaryShare
+// of the cache. The caller holds mu.
 func (c *postingsCache) shrinkDictionaries() {
 	limit := c.target / dictionaryShare
 	if c.dictionaryBytes <= limit {
@@ -251,7 +258,7 @@ func (c *postingsCache) shrinkDictionaries() {
 	}
 	type candidate struct {
 		part *partCache
-		used int64 // a copy, because searches go on while the list is sorted
+		used int64 // a copy, because searches update dictionary.used while the list is sorted
 	}
 	var list []candidate
 	for _, part := range c.parts {
@@ -265,7 +272,8 @@ func (c *postingsCache) shrinkDictionaries() {
 	}
 }
 
-// dropDictionary drops the dictionary, if there is one. Searches must earn it again. The caller holds mu.
+// dropDictionary drops the dictionary, if there is one. It resets the count of reads, so the dictionary is rebuilt only
+// if searches keep reading the segment. The caller holds mu.
 func (p *partCache) dropDictionary() {
 	if d := p.dictionary.Swap(nil); d != nil {
 		p.cache.dictionaryBytes -= d.bytes()

@@ -10,7 +10,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The word wN of a wordy fixture is in one of N snippets, so the lists have all lengths. That of w1 has several chunks.
+// In newWordyFixture, the word wN occurs in one in every N snippets, so the posting lists vary widely in length. The
+// list of w1 has several chunks.
 const (
 	wordySnippets = 8500
 	wordyWords    = 300
@@ -41,7 +42,8 @@ func (f *fixture) buildDictionaries() {
 	}
 }
 
-// searchNewWords looks up words that no snippet has until the dictionaries are requested, and builds them.
+// searchNewWords searches for absent words until the searches have requested dictionaries. Then it builds
+// these dictionaries.
 func (f *fixture) searchNewWords(prefix string) {
 	for i := range 300 {
 		f.termFrequencies(nil, fmt.Sprint(prefix, i))
@@ -158,7 +160,7 @@ func TestOnlyAnIdleDictionaryMakesRoom(t *testing.T) {
 			t.Errorf("part %d has a dictionary: %t, want %t", i, has, want)
 		}
 	}
-	c.drop(partID{id: 0}) // as when its segment is garbage
+	c.drop(partID{id: 0}) // as happens when the segment is garbage collected
 	if c.bytes != size || c.dictionaryBytes != size {
 		t.Errorf("one dictionary is left, and the cache counts %d bytes, %d of dictionaries",
 			c.bytes, c.dictionaryBytes)
@@ -167,7 +169,8 @@ func TestOnlyAnIdleDictionaryMakesRoom(t *testing.T) {
 
 func TestTermsWithTheSameHashAreToldApart(t *testing.T) {
 	var first, second string
-	for seen, i := map[uint32]string{}, 0; first == ""; i++ { // by the birthday paradox, this takes about 80,000
+	// By the birthday paradox, it takes about 80,000 terms to find two with the same hash.
+	for seen, i := map[uint32]string{}, 0; first == ""; i++ {
 		second = fmt.Sprint(i)
 		first = seen[termHash(second)]
 		seen[termHash(second)] = second

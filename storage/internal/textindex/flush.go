@@ -13,9 +13,9 @@ import (
 const (
 	// deltaSnippets is the size at which a delta usually becomes a segment.
 	deltaSnippets = 1 << 14
-	// In a burst of writes, a delta may grow to burstDeltaSnippets. Fewer segments are then merged, and snippets that are
-	// soon replaced never reach one. But a large delta slows down searches and a restart, so it is flushed when a search
-	// reads it, or after maxBurstTime.
+	// In a burst of writes, a delta may grow to burstDeltaSnippets. That leaves fewer segments to merge, and snippets
+	// that are soon replaced are never written to a segment. But a large delta slows down searches and restarts. So a
+	// delta above the usual size is flushed as soon as a search reads it, or after maxBurstTime.
 	burstDeltaSnippets = 1 << 16
 	maxBurstTime       = 2 * time.Minute
 	// MaxDeltaBytes limits the deltas of all collections together, because a restart has to index their texts again.
@@ -23,7 +23,8 @@ const (
 	MaxDeltaBytes = 64 << 20
 )
 
-// full reports whether a delta must be written. There are several deltas only if a flush has begun and not ended.
+// full reports whether an index has a delta that must be flushed. An index with several deltas always does, because it
+// has an unfinished flush.
 func (w *Indexes) full(x *Index) bool {
 	deltas := x.state.Load().deltas
 	last := deltas[len(deltas)-1]
@@ -37,8 +38,8 @@ func (w *Indexes) full(x *Index) bool {
 	return x.searches.within(recentSearchTime) || last.burstEnded(w.work)
 }
 
-// burstEnded reports whether maxBurstTime has passed since its first call. At that time it signals work, because there
-// may be no further commit to do so.
+// burstEnded reports whether maxBurstTime has passed since the first call for this delta. The first call also sets a
+// timer that wakes the background goroutine at that deadline, because no further commit may come to wake it.
 func (d *delta) burstEnded(work chan<- struct{}) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -49,8 +50,8 @@ func (d *delta) burstEnded(work chan<- struct{}) bool {
 	return !time.Now().Before(d.burstEnd)
 }
 
-// flush writes the oldest delta as a segment. The delta ends between two commits, so the segment
-// has nothing that a crash could undo.
+// flush writes the oldest delta as a segment. It freezes the delta between two commits, so the segment has only
+// committed texts, which a crash can't undo.
 func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	at, release := w.db.Hold()
 	x.mu.Lock()
@@ -89,11 +90,11 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	})
 }
 
-// flushFull writes all full deltas, and also the largest others if all together take too much
-// memory.
+// flushFull flushes all full deltas. If the remaining deltas together exceed the memory limit, it also flushes the
+// largest of them.
 func (w *Indexes) flushFull(ctx context.Context) error {
 	if w.totalDeltaBytes.Load() > w.deltaLimit.Load() {
-		// The size of a backlog is a high estimate, so the inverted deltas may still fit.
+		// The sizes of backlogs tend to be overestimated, so the deltas may fit the limit once they are inverted.
 		w.invertAll()
 	}
 	type sized struct {
@@ -136,7 +137,7 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 	return nil
 }
 
-// deletedSnippets are those that a new segment leaves out: the ones with a tombstone at a position.
+// deletedSnippets are the snippets that a new segment leaves out, because they were deleted up to the Raft index at.
 type deletedSnippets struct {
 	tombstones *text.Tombstones // nil if the segment has none
 	at         uint64
@@ -149,7 +150,7 @@ func deletedIn(s *Segment, tombstones *text.Tombstones, at uint64) deletedSnippe
 	return deletedSnippets{tombstones, at}
 }
 
-// dropFrom removes the postings of the snippets in place. A group may be left empty.
+// dropFrom removes the postings of the deleted snippets from groups, in place. A group may be left empty.
 func (d deletedSnippets) dropFrom(groups []text.Group) []text.Group {
 	if d.tombstones == nil {
 		return groups
@@ -167,8 +168,8 @@ func (d deletedSnippets) dropFrom(groups []text.Group) []text.Group {
 }
 
 // install makes a written segment part of the index: first in the stored record, which a restart reads, and then in the
-// state for new searches (W2). It drops the segment's tombstones up to position at, whose snippets the segment doesn't
-// contain.
+// state for new searches (W2). The segment doesn't contain the snippets that were deleted up to the Raft index at, so
+// install drops their tombstones.
 func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*indexState)) error {
 	if err := out.close(); err != nil {
 		return err
@@ -196,7 +197,7 @@ func (w *Indexes) install(x *Index, out *segmentWriter, at uint64, change func(*
 	}
 	failpoint.Hit(failpoint.WordsInstalled)
 	w.swap(x, &next)
-	if out.segment.Bytes > 0 { // otherwise the segment isn't in the state
+	if out.segment.Bytes > 0 { // an empty segment isn't added to the state
 		w.requestSegmentSignatures(x, out.segment)
 	}
 	x.signatures.dropUnused(&next)

@@ -99,22 +99,22 @@ func (c *Counts) add(d Counts) {
 // Options are for Open.
 type Options struct {
 	Log *slog.Logger
-	// SegmentSnippets is the size at which a delta becomes a segment; 0 means deltaSnippets, and up to
-	// burstDeltaSnippets in a burst of writes.
+	// SegmentSnippets is the number of snippets at which a delta becomes a segment. With 0, that number is usually
+	// deltaSnippets, but up to burstDeltaSnippets in a burst of writes.
 	SegmentSnippets int
 	// DeltaBytes limits the deltas of all collections together; 0 means MaxDeltaBytes.
 	DeltaBytes int
-	// CacheBytes limits the cached posting lists, dictionaries, owner filters and indexes, and phrase signatures
-	// together.
+	// CacheBytes limits the total size of the cached posting lists, dictionaries, owner filters, indexes of small
+	// owners and phrase signatures.
 	CacheBytes int64
 	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
 	// changes, so that they are indexed again with the new title.
 	ReindexesTitles bool
-	// PacksRows says that the format level allows rows with several terms, or with several tombstones. The index
-	// travels in snapshots, so until then it must stay readable for the previous release.
+	// PacksRows says that the format level allows rows with several terms or several tombstones. Below that level, the
+	// index must stay readable for the previous release, because snapshots carry the index to other nodes.
 	PacksRows bool
-	// HasRoom reports whether the disk has room for a segment that merely replaces others. freesSpace says that the
-	// purpose is to drop deleted snippets. nil means that there is always room.
+	// HasRoom reports whether the disk has room for the segment that a merge or a rewrite would produce. freesSpace is
+	// true for a rewrite, whose purpose is to drop deleted snippets. If HasRoom is nil, there is always room.
 	HasRoom func(bytes uint64, freesSpace bool) bool
 }
 
@@ -136,7 +136,7 @@ type Indexes struct {
 	// swaps counts the state changes of all indexes. If it has the same value before and after a view is opened, the
 	// current states match the view (W2).
 	swaps atomic.Uint64
-	// invalidatedBefore is the Raft index for which invalidateViewsBefore has last counted a swap.
+	// invalidatedBefore is the Raft index for which invalidateViewsBefore last incremented swaps.
 	invalidatedBefore atomic.Uint64
 
 	mu    sync.RWMutex
@@ -147,18 +147,19 @@ type Indexes struct {
 
 	// work wakes the background goroutine.
 	work chan struct{}
-	// recheck wakes it while a rewrite waits for room, or for deletions to end. Only that goroutine uses it.
+	// recheck wakes the background goroutine while a merge or a rewrite waits for disk space, or a rewrite waits for
+	// deletions to end. Only that goroutine uses this field.
 	recheck <-chan time.Time
 	// hasRoom is Options.HasRoom.
 	hasRoom func(bytes uint64, freesSpace bool) bool
-	// purgeRequests hands it the calls of Purge.
+	// purgeRequests passes the calls of Purge to the background goroutine.
 	purgeRequests chan purgeRequest
 	// signatureRequests queues the blocks of phrase signatures for the background goroutine to build. All blocks
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    atomic.Int64
-	// These queue the owner filters and dictionaries for it to build, and the indexes of small owners and the
-	// vocabularies for it to load.
+	// These channels ask the background goroutine to build owner filters and dictionaries, and to load the indexes of
+	// small owners and the vocabularies.
 	ownerFilterRequests chan segmentRequest
 	dictionaryRequests  chan segmentRequest
 	ownerRequests       chan ownerOfIndex
@@ -217,11 +218,13 @@ type Index struct {
 	rebuiltAt uint64
 	// removed counts the snippets that were deleted since the index was opened.
 	removed atomic.Uint64
-	// deletions, and searches that read the segments, decide how soon these are rewritten.
+	// deletions records the last deletion, and searches the last search that read the segments. Both decide how soon
+	// segments are rewritten without their deleted snippets. A recent search also keeps the delta at its usual size.
 	deletions, searches activity
-	// queries are all searches by text, including those that read no segment. They decide when texts are inverted.
+	// queries records the last search by text, even if that search read no segment. After a recent search, commits
+	// invert their texts at once instead of queueing them.
 	queries activity
-	// preloadFailures are the failed attempts to load the vocabulary in the background.
+	// preloadFailures records the last failed attempt to load the vocabulary in the background.
 	preloadFailures activity
 
 	singles    singles
@@ -320,7 +323,7 @@ type Stats struct {
 	// WordSegments is the number of segments, and WordDeltaBytes the size of the deltas. The names follow the released
 	// metrics, which call the inverted index "words".
 	WordSegments, WordDeltaBytes uint64
-	// WordCacheBytes is the size of what Options.CacheBytes limits.
+	// WordCacheBytes is the current size of the caches that Options.CacheBytes limits.
 	WordCacheBytes uint64
 	// VocabularyBytes is the size of the vocabularies, which aren't part of that cache.
 	VocabularyBytes uint64

@@ -2,11 +2,12 @@ package textindex
 
 import "time"
 
-// Limits are the options of these names, which SetLimits changes.
+// Limits holds new values of Options.CacheBytes and Options.DeltaBytes, for SetLimits.
 type Limits struct{ CacheBytes, DeltaBytes int64 }
 
-// SetLimits evicts what exceeds the limits, and flushes deltas in the background. The owner filters and the indexes of
-// small owners keep their share of Options.CacheBytes, and vocabularies stay while searches use them.
+// SetLimits changes the memory limits. It evicts excess cache entries at once, and has excess deltas flushed in the
+// background. The limits for owner filters and for the indexes of small owners still follow the original
+// Options.CacheBytes. Vocabularies stay in memory while searches use them.
 func (w *Indexes) SetLimits(l Limits) {
 	w.storeLimits(l)
 	w.dropIdleVocabularies(time.Now())

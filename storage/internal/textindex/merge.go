@@ -19,19 +19,19 @@ const (
 	// maxSegmentSnippets limits an ordinary segment, because a search or a merge needs 32 bytes for each posting of a
 	// term while it sorts them.
 	maxSegmentSnippets = 1 << 20
-	// wideSegmentSnippets limits a wide segment (see widenable). Only a collection with wideSegmentOwners owners gets
-	// such segments, and only if the postings cache has wideSegmentCacheBytes, which shows that the node has the memory
-	// for the merge.
+	// wideSegmentSnippets limits a wide segment, which is a segment above maxSegmentSnippets (see widenable). A
+	// collection gets wide segments only if it has at least wideSegmentOwners owners, and the limit of the postings
+	// cache is at least wideSegmentCacheBytes. Such a limit shows that the node has enough memory for the merge.
 	wideSegmentSnippets   = 4 * maxSegmentSnippets
 	wideSegmentOwners     = 256
 	wideSegmentCacheBytes = 72 << 20
 )
 
-// roomPause is how often a merge that waits for disk space looks again.
+// roomPause is the interval at which a merge that waits for disk space checks the free space again.
 const roomPause = 10 * time.Second
 
-// nextMerge returns the range of segments that should be merged or rewritten now, which may be empty. The policies pass
-// over a range for which the disk has no room, so that a large segment doesn't hold up the work on smaller ones.
+// nextMerge returns the range of segments to merge or rewrite now, which may be empty. It skips a range for which the
+// disk has no room, so that a large segment doesn't hold up the work on smaller segments.
 func (w *Indexes) nextMerge(x *Index) (from, to int, err error) {
 	from, to = w.mergeable(x)
 	if from == to {
@@ -43,8 +43,8 @@ func (w *Indexes) nextMerge(x *Index) (from, to int, err error) {
 	return from, to, err
 }
 
-// fitsOnDisk reports whether there is room to merge a range of segments. If not, it schedules another look.
-// For freesSpace, see Options.HasRoom.
+// fitsOnDisk reports whether the disk has room to merge a range of segments. If not, it schedules another check after
+// roomPause. For freesSpace, see Options.HasRoom.
 func (w *Indexes) fitsOnDisk(x *Index, from, to int, freesSpace bool) bool {
 	state := x.state.Load()
 	var size uint64
@@ -64,8 +64,8 @@ func (w *Indexes) fitsOnDisk(x *Index, from, to int, freesSpace bool) bool {
 // adjacent segments of similar size (a tiered policy), so that each posting is rewritten only a few times.
 func (w *Indexes) mergeable(x *Index) (from, to int) {
 	state := x.state.Load()
-	// A segment's level is about how many merges have made it. The factor 2 keeps a segment that is somewhat too small
-	// on the level of its peers. Flushed deltas of all sizes are on level 0.
+	// A segment's level is roughly the number of rounds of merging that produced it. The factor 2 keeps a slightly
+	// undersized segment on the same level as its peers. Flushed deltas of all sizes are on level 0.
 	level := func(s *Segment) int {
 		size := float64(max(s.To-s.From, 1)) / float64(w.burstSnippets)
 		return max(int(portable.Log(size*2)/portable.Log(float64(mergeSegments))), 0)
@@ -85,8 +85,9 @@ func (w *Indexes) mergeable(x *Index) (from, to int) {
 	return 0, 0
 }
 
-// widenable returns a range of ordinary segments that fills a wide one, or an empty range. A cold search within an
-// owner takes a disk read for each term in each segment, so a large collection with many owners needs few segments.
+// widenable returns a range of ordinary segments to merge into one wide segment, or an empty range. With cold caches, a
+// search within an owner costs one disk read per term and segment. So a large collection with many owners should have
+// as few segments as possible.
 func (w *Indexes) widenable(x *Index) (from, to int, err error) {
 	from, to = fillingWideSegment(x.state.Load().segments)
 	if from == to || w.postings.limit < wideSegmentCacheBytes {
@@ -99,7 +100,8 @@ func (w *Indexes) widenable(x *Index) (from, to int, err error) {
 	return from, to, nil
 }
 
-// fillingWideSegment returns the first run of ordinary segments that leaves no room for the next in a wide segment.
+// fillingWideSegment returns the first run of two or more ordinary segments that fills a wide segment: adding the next
+// segment would exceed wideSegmentSnippets. The range is empty if there is no such run.
 func fillingWideSegment(segments []*Segment) (from, to int) {
 	for i, s := range segments {
 		overflows := s.To-segments[from].From > wideSegmentSnippets
@@ -115,7 +117,7 @@ func fillingWideSegment(segments []*Segment) (from, to int) {
 	return 0, 0
 }
 
-// storedTotal reads the counts of all owners, as of the last commit.
+// storedTotal reads the counts of the whole collection, as of the last commit.
 func (w *Indexes) storedTotal(x *Index) (Counts, error) {
 	row, err := w.db.Get(x.key(nil, rowTotal))
 	if err != nil || row == nil {
@@ -124,27 +126,27 @@ func (w *Indexes) storedTotal(x *Index) (Counts, error) {
 	return parseCounts(row)
 }
 
-// fewTombstones is the number of deleted snippets that aren't worth rewriting a segment.
+// fewTombstones returns the number of deleted snippets up to which rewriting a segment isn't worth the cost.
 func (w *Indexes) fewTombstones() uint64 { return uint64(w.segmentSnippets / 8) }
 
 // rewritePolicy says how many deleted snippets the segments may keep.
 type rewritePolicy struct {
-	// ofSegment limits the tombstones of a segment, as a share of its numbers.
+	// ofSegment limits the tombstones of one segment, as a share of the segment's range of snippet numbers.
 	ofSegment float64
-	// ofIndex limits those of all segments, as a share of the snippets that exist. A segment that was rewritten before
-	// has snippets for only some of its numbers, and might never reach the other limit.
+	// ofIndex limits the tombstones of all segments together, as a share of the live snippets. This second limit is
+	// needed because a segment that was rewritten before has gaps in its range, and might never reach ofSegment.
 	ofIndex float64
 }
 
-// The later a segment is rewritten, the fewer of its snippets are left to copy. Until then its deleted snippets take
-// disk space, and slow down the searches that read it. So an index follows the lazy policy only while deletions go on
-// and no search reads its segments.
+// Delaying a rewrite saves work while deletions go on, because fewer snippets are left to copy. But until the rewrite,
+// the deleted snippets take disk space and slow down searches. So an index usually follows the eager policy. It follows
+// the lazy policy only while deletions go on and no search reads its segments.
 var (
 	eagerRewrites = rewritePolicy{ofSegment: 1.0 / 4, ofIndex: 1.0 / 3}
 	lazyRewrites  = rewritePolicy{ofSegment: 3.0 / 4, ofIndex: 2.0 / 3}
 )
 
-// activityPause is the time after which deletions or searches count as ended.
+// Deletions or searches count as ongoing until activityPause has passed since the last one.
 const activityPause = 500 * time.Millisecond
 
 // activity remembers when something last happened.
@@ -164,7 +166,8 @@ func (w *Indexes) rewritable(x *Index) (from, to int, err error) {
 	from, to, err = w.rewritableBy(eagerRewrites, x)
 	if from < to && x.deletions.ongoing() && !x.searches.ongoing() {
 		from, to, err = w.rewritableBy(lazyRewrites, x)
-		w.recheck = time.After(activityPause / 4) // last, because fitsOnDisk may set a longer pause
+		// Set the timer after rewritableBy, to override the longer pause that fitsOnDisk may have set.
+		w.recheck = time.After(activityPause / 4)
 	}
 	return from, to, err
 }
@@ -263,8 +266,8 @@ func (w *Indexes) mergeTerms(
 		}
 		failpoint.Hit(failpoint.WordsMerge)
 		w.pollVocabularyRequests(ctx)
-		// Commits go on during a long merge, and their deltas must stay within the memory limit. A flush only appends a
-		// segment, so the merged segments keep their places.
+		// Commits go on during a long merge, and their deltas must stay within the memory limit. Flushing is safe here:
+		// it only appends a segment, so the segments that are being merged keep their positions in the list.
 		if w.totalDeltaBytes.Load() > w.deltaLimit.Load() {
 			if err := w.flushFull(ctx); err != nil {
 				return err
@@ -279,7 +282,7 @@ func (w *Indexes) mergeTerms(
 // chunkReader is a cursor over the chunks of a segment.
 type chunkReader struct {
 	pull    func() (storedChunk, bool)
-	failed  error // of pull
+	failed  error // the error that ended pull, if any
 	current storedChunk
 	ok      bool // false at the end
 }

@@ -21,7 +21,7 @@ func TestALargeCollectionOfManyOwnersGetsWideSegments(t *testing.T) {
 		snippetOf := func(number uint64) (snippet.Owner, string) {
 			return numberedOwner(int(number) % test.owners), "kq " + randomWord(r)
 		}
-		for range 5 { // each segment has snippets at both ends of its numbers
+		for range 5 { // each segment has snippets at both ends of its range of snippet numbers
 			f.add(200, snippetOf)
 			f.coll.NextSnippet += maxSegmentSnippets - 400
 			f.add(200, snippetOf)

@@ -51,7 +51,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 	return w, nil
 }
 
-// Close ends the goroutine.
+// Close stops the background goroutine.
 func (w *Indexes) Close() {
 	w.stop()
 	<-w.done
@@ -91,7 +91,7 @@ func (w *Indexes) sweep() error {
 		}
 		id = binary.BigEndian.Uint32(key)
 		w.mu.RLock()
-		alive := w.colls[id] != nil // new collections are here before they are in a view
+		alive := w.colls[id] != nil // a new collection is in w.colls before any view has its rows
 		w.mu.RUnlock()
 		if alive {
 			continue
@@ -128,7 +128,7 @@ func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
 			}
 		}
 		if !r.GetComplete() || own.current != nil {
-			// This is left over from an interrupted rebuild, or its record is damaged. If no build remains, the
+			// This build is left over from an interrupted rebuild, or its record is damaged. If no build remains, the
 			// background goroutine builds a new index.
 			if err := w.drop(c.ID, build); err != nil {
 				return err
@@ -227,7 +227,8 @@ func (w *Indexes) dropSegments(v View, x *Index, live []*Segment) error {
 	}
 	slices.Sort(ids)
 	ids = append(ids, math.MaxUint32)
-	// Look into each gap between the live ids. Range deletions slow down reads, so only a gap with rows gets one.
+	// Check each gap between the ids of the live segments. Range deletions slow down reads, so a gap is
+	// deleted only if it has rows.
 	for i := 1; i < len(ids); i++ {
 		lo, hi := x.segmentKey(nil, ids[i-1]+1), x.segmentKey(nil, ids[i])
 		if bytes.Compare(lo, hi) >= 0 {

@@ -84,7 +84,7 @@ func (w *Indexes) Indexing(c *snippet.Collection) *snippet.Indexing {
 	return now
 }
 
-// rebuildRun is one call of rebuild.
+// rebuildRun holds the state of one call of rebuild.
 type rebuildRun struct {
 	*Indexes
 	ctx        context.Context // a rebuildRun lives for one call

@@ -10,21 +10,24 @@ import (
 	"strings"
 )
 
-// A segment stores the chunks of its posting lists (text/postings.go) in term order. A row's key names the last chunk
-// in it: its term, last owner and last number. For a term's last chunk these two numbers are all ones, so that a search
-// can read it with a point lookup.
+// A segment stores the chunks of its posting lists (text/postings.go) in term order. A row's key describes the last
+// chunk in the row: the chunk's term, last owner and last snippet number. For a term's last chunk, the owner and the
+// number have all bits set, so that a search can compute the key and use a point lookup.
 //
-// Most terms have only a few postings, and a row costs RocksDB far more than its bytes. So from format level 9 on,
-// neighbouring terms with one chunk each share a row, like the keys in a block of an SSTable. A sparse index, the term
-// index, finds that row. It is stored under the segment's bare key, as the terms of the rows with a 0 between them.
+// Most terms have only a few postings, and RocksDB's overhead per row far exceeds the cost of so few bytes. So from
+// format level 9 on, neighbouring terms that have one chunk each share a packed row, like the keys in a block of an
+// SSTable. A sparse index, the term index, finds the row of a term. The term index lists the terms in the rows' keys,
+// separated by zero bytes. Its own key is the segment's key prefix, with nothing appended.
 //
-// The word list follows (wordlist.go). The first byte of the other rows is their form.
+// The word list (wordlist.go) comes after the term index. All other rows hold postings, and begin with one of the
+// following bytes, which is called the row's form.
 const (
-	// formChunk is followed by a chunk: a term's only one, or any but the last of several.
+	// formChunk is followed by one chunk. That is a term's only chunk or, if the term has several, any but the last.
 	formChunk = 0
 	// formLastChunk is followed by the last of a term's several chunks.
 	formLastChunk = 1
-	// formPacked is followed by terms and their only chunks in turn, each after its length as a uvarint.
+	// formPacked is followed by pairs of a term and its only chunk. Each term and each chunk is prefixed with its
+	// length as a uvarint.
 	formPacked = 2
 )
 
@@ -56,7 +59,8 @@ func (x *Index) openSegment(r Reader, record *SegmentRecord) (*Segment, error) {
 	return segment, nil
 }
 
-// rowTerm returns the term in the key of the row that would have a term's last chunk.
+// rowTerm finds the row that holds the given term's last chunk, if the segment has that term. It returns the term in
+// that row's key, which may be a later term if rows are packed.
 func (s *Segment) rowTerm(term string) string {
 	if i, _ := slices.BinarySearch(s.termIndex, term); i < len(s.termIndex) {
 		return s.termIndex[i]
@@ -76,9 +80,9 @@ func (x *Index) appendChunkKey(dst []byte, segment uint32, term string, owner ui
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(dst, owner), number)
 }
 
-// keyAfter returns a key between the rows of a term and those of the next one.
+// keyAfter returns a key that sorts after all rows of a term, and before the rows of the next term.
 func (x *Index) keyAfter(segment uint32, term string) []byte {
-	return append(append(x.segmentKey(nil, segment), term...), 1) // in its keys, a 0 follows the term
+	return append(append(x.segmentKey(nil, segment), term...), 1) // in the term's own keys, this byte is 0
 }
 
 func appendPacked(packed []byte, term string, postings []byte) []byte {
@@ -86,7 +90,8 @@ func appendPacked(packed []byte, term string, postings []byte) []byte {
 	return append(binary.AppendUvarint(packed, uint64(len(postings))), postings...)
 }
 
-// cutPacked splits the first term and its chunk off what follows formPacked. ok is false if that is damaged.
+// cutPacked splits the first term and its chunk off the body of a packed row, which is the row without its first byte.
+// ok is false if the body is damaged.
 func cutPacked(packed []byte) (term, postings, rest []byte, ok bool) {
 	size, n := binary.Uvarint(packed)
 	if n <= 0 || size > uint64(len(packed)-n) {
@@ -100,7 +105,7 @@ func cutPacked(packed []byte) (term, postings, rest []byte, ok bool) {
 	return term, rest[n : n+int(size)], rest[n+int(size):], true
 }
 
-// findPacked returns the chunk of a term in what follows formPacked, or nil.
+// findPacked returns the chunk of a term from the body of a packed row, or nil if the row lacks the term.
 func findPacked(packed []byte, wanted string) ([]byte, error) {
 	for len(packed) > 0 {
 		term, postings, rest, ok := cutPacked(packed)
@@ -115,10 +120,10 @@ func findPacked(packed []byte, wanted string) ([]byte, error) {
 	return nil, nil
 }
 
-// storedChunk is a chunk as a scan finds it. Its slices are valid until the next one is read.
+// storedChunk is a chunk that a scan has read. Its slices are valid until the scan reads the next chunk.
 type storedChunk struct {
 	term, postings []byte
-	// rowTerm is the term in the key of its row, and form is that row's.
+	// rowTerm is the term in the key of the chunk's row, and form is the first byte of that row.
 	rowTerm []byte
 	form    byte
 	// last says that the term has no further chunks.

@@ -13,7 +13,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// randomWord returns one of some thousand words, many of which begin with others, and none is a form of another.
+// randomWord returns one of a few thousand words. Many are prefixes of others, but none is an inflected form
+// of another.
 func randomWord(r *rand.Rand) string {
 	word := make([]byte, 1+r.IntN(10))
 	for i := range word {
@@ -22,7 +23,8 @@ func randomWord(r *rand.Rand) string {
 	return string(word)
 }
 
-// checkWord compares a search for a word, and the terms that begin with it, with the texts.
+// checkWord searches for a word, and lists the terms that have the word as a prefix. It checks both results against the
+// fixture's texts.
 func (f *fixture) checkWord(word string, owners ...snippet.Owner) {
 	f.tb.Helper()
 	listed := map[string]bool{}
@@ -53,7 +55,8 @@ func (f *fixture) checkWord(word string, owners ...snippet.Owner) {
 	}
 }
 
-// The format level rises on the way, so merges read both layouts. Runs of deleted snippets cross the ends of segments.
+// The format level rises during the test, so merges read both packed and unpacked segments. Runs of deleted snippets
+// cross the boundaries between segments.
 func TestSegmentsEqualTheTextsThroughMergesAndRestarts(t *testing.T) {
 	synctest.Test(t, changeAndCompareSegments) // rewrites depend on the clock
 }
@@ -109,7 +112,7 @@ func TestRowsArePackedOnlyFromTheirFormatLevel(t *testing.T) {
 	}
 }
 
-// These bytes are on disks and in backups.
+// The encoding must not change, because existing disks and backups hold these bytes.
 func TestTheBytesOfPackedRows(t *testing.T) {
 	f := newFixture(t, Options{SegmentSnippets: 2, PacksRows: true})
 	f.add(2, func(number uint64) (snippet.Owner, string) { return snippet.Owner{}, []string{"a b", "b b"}[number] })

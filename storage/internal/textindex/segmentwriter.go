@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// segmentBatchBytes is how much of a segment is written at once, while commits wait.
+	// segmentBatchBytes is how much of a segment is written in one batch. Commits wait while a batch is written.
 	segmentBatchBytes = 1 << 20
 	// packedRowBytes limits a row with several terms, because a lookup copies the row and scans it.
 	packedRowBytes = 2 << 10
@@ -38,9 +38,9 @@ func (w *Indexes) newSegment(x *Index, from, to uint64) *segmentWriter {
 	return &segmentWriter{x: x, segment: segment, rows: w.db.NewRows(), packs: w.packsRows.Load()}
 }
 
-// writeTerm writes a posting list. The terms must ascend.
+// writeTerm writes the posting list of a term. The caller must write the terms in ascending order.
 func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
-	// The last chunk gets a special key, so each chunk waits until it is known whether another one follows.
+	// The last chunk gets a special key, so each chunk is held back until it is known whether another chunk follows.
 	var waiting text.Chunk
 	chunks := 0
 	text.EncodeChunks(groups, func(c text.Chunk) {
@@ -114,7 +114,7 @@ func (out *segmentWriter) close() error {
 	if out.segment.Packed {
 		row := strings.Join(out.rowTerms, termIndexSeparator)
 		out.rows.Put(out.x.segmentKey(nil, out.segment.Id), nil, []byte(row))
-		// As parts of one string, the terms are close together in memory for the binary search.
+		// Substrings of one string lie close together in memory, which speeds up the binary search.
 		out.segment.termIndex = strings.Split(row, termIndexSeparator)
 	}
 	if out.packs {

@@ -86,7 +86,8 @@ func (s *Search) signatures(deltas []*delta, number uint64) *text.PhraseSignatur
 	return nil
 }
 
-// signatureLength returns the length of a text's signature, or 0 if that isn't in memory.
+// signatureLength returns the length of a text's phrase signature, which equals its number of plain tokens. It returns
+// 0 if the length isn't known in memory.
 func (x *Index) signatureLength(number uint64) int {
 	for _, delta := range slices.Backward(x.state.Load().deltas) {
 		if number >= delta.First {

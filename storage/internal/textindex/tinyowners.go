@@ -9,11 +9,12 @@ import (
 )
 
 // A lookup in the segments costs more as a collection grows: there are more segments, their chunks are longer, and
-// fewer are cached. So a search within tiny owners of a large collection indexes their texts for itself. That costs the
-// same in a collection of any size, and its hits need many of these texts anyway.
+// fewer chunks are cached. So a search within tiny owners of a large collection reads the owners' texts and builds a
+// temporary index. The cost of that index doesn't depend on the size of the collection, and the search must read many
+// of the texts for its hits anyway.
 
-// Owners are tiny if the collection has more than snippetsPerTinyToken snippets for each of their tokens. The other
-// limits keep the indexing to a few milliseconds.
+// The searched owners are tiny if their total number of tokens, multiplied by snippetsPerTinyToken, is less than the
+// number of snippets in the collection. The other limits keep the indexing to a few milliseconds.
 const (
 	snippetsPerTinyToken = 512
 	tinyOwnerTokens      = 1 << 13
@@ -21,14 +22,15 @@ const (
 	tinyIndexBytes       = 1 << 20
 )
 
-// OwnerReader reads the texts of owners. The Reader of a search may be one.
+// OwnerReader reads the texts of owners. It is optional for the Reader of a search.
 type OwnerReader interface {
-	// OwnedTexts yields the texts of an owner, in order. It takes point reads, so it is only for a small owner.
+	// OwnedTexts yields the texts of an owner, in order. It uses point reads, so it is too slow for a large owner.
 	OwnedTexts(ctx context.Context, coll uint32, o snippet.Owner, failed *error) iter.Seq[*Text]
 }
 
-// IndexTinyOwners replaces the parts of what Text has returned, if the searched owners are tiny. It is apart from Text
-// so that a search that starts over, or looks up no word, doesn't pay for it. Only the first call does anything.
+// IndexTinyOwners indexes the texts of the searched owners, if these owners are tiny. It then makes whole, the result
+// of Text, use the new indexes instead of the segments and deltas. It is separate from Text so that a search that
+// starts over, or looks up no word, doesn't pay for the indexing. Only the first call does anything.
 func (s *Search) IndexTinyOwners(ctx context.Context, whole *text.Index) {
 	if s.partsChosen {
 		return
@@ -42,7 +44,8 @@ func (s *Search) IndexTinyOwners(ctx context.Context, whole *text.Index) {
 	var indexes []*text.OwnerIndex
 	for _, o := range s.Known {
 		index, err := readOwnerIndex(ctx, s.texts, s.x, o, tinyIndexBytes)
-		if index == nil || err != nil { // the segments give the same result, and may not need the row that has failed
+		// Fall back to the segments. They give the same result, and the search may never need an unreadable text.
+		if index == nil || err != nil {
 			return
 		}
 		indexes = append(indexes, index)

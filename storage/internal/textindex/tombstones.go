@@ -9,11 +9,11 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// tombstoneRun is the snippet numbers in [from, to), which one commit has deleted. The snippets of a document usually
-// have consecutive numbers, so tombstones are stored with run-length encoding.
+// tombstoneRun is a range of snippet numbers, [from, to), that one commit has deleted. position is the commit's Raft
+// index. The snippets of a document usually have consecutive numbers, so tombstones are run-length encoded.
 //
-// The key of a run's row has its first number, and the value its position in 8 bytes. If the run has more than one
-// number, which needs format level 9, a ninth byte is its length.
+// Each run is one row. The key ends with the run's first number, and the value is the position in 8 bytes. If the run
+// has more than one number, which needs format level 9, a ninth byte holds the run's length.
 type tombstoneRun struct{ from, to, position uint64 }
 
 const maxTombstoneRun = math.MaxUint8
@@ -52,8 +52,8 @@ func consecutive(texts []Text) int {
 	return len(texts)
 }
 
-// tombstoneRuns yields the stored runs that have a number in [from, to). If an error ends the loop, it is stored in
-// *failed.
+// tombstoneRuns yields the stored runs that overlap [from, to). If an error ends the loop, the error is
+// stored in *failed.
 func (x *Index) tombstoneRuns(r Reader, from, to uint64, failed *error) iter.Seq[tombstoneRun] {
 	return func(yield func(tombstoneRun) bool) {
 		lo := x.tombstoneKey(nil, from-min(from, maxTombstoneRun)) // a run may begin before the range
@@ -84,7 +84,7 @@ func (x *Index) loadTombstones(r Reader, set *text.Tombstones) (err error) {
 	return err
 }
 
-// dropTombstones deletes the stored tombstones of a segment's numbers, up to the position at.
+// dropTombstones deletes the stored tombstones in a segment's range that were written up to the Raft index at.
 func (x *Index) dropTombstones(r Reader, rows Rows, s *Segment, at uint64) (err error) {
 	for run := range x.tombstoneRuns(r, s.From, s.To, &err) {
 		if run.position > at {

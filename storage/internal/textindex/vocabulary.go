@@ -10,12 +10,13 @@ import (
 	"github.com/snipdb/snipdb/storage/text"
 )
 
-// vocabulary has the words of an index, in which queries look up word forms and typos. It is loaded from the segments'
-// word lists: in the background after a start, and otherwise when a search first needs it, so that writes to an index
-// that nobody searches don't pay for it. Later searches only add the terms that the deltas have got since.
+// vocabulary holds the words of an index. Queries use it to find word forms and to correct typos. After a
+// start, it is loaded in the background from the segments' word lists. Otherwise it is loaded only when a
+// search first needs it, so that writes to an index that nobody searches don't pay for its upkeep. Later
+// searches only add the new terms of the deltas.
 //
-// Invariant W3: before a search uses the vocabulary, it has the words of all of that search's parts. So results don't
-// depend on when it was loaded.
+// Invariant W3: before a search uses the vocabulary, the vocabulary has the words of all segments and deltas that the
+// search reads. So results don't depend on when the vocabulary was loaded.
 type vocabulary struct {
 	*text.Vocabulary
 	// loading is a semaphore that a search holds while it reads a segment, so that others wait instead of reading it too.
@@ -46,19 +47,21 @@ const (
 	vocabularyIdleTime = time.Minute
 )
 
-// pointReadBytes is what the disk reads for a single text: one of RocksDB's blocks.
+// pointReadBytes is how much is read from the disk to get a single text: one RocksDB block.
 const pointReadBytes = 16 << 10
 
-// vocabulary returns a vocabulary with all words that the searched owners have in a state. The state must be known to
-// match the search's view (W2).
+// vocabulary returns a vocabulary that includes all words of the searched owners in the given state of the index. The
+// caller must have checked that this state matches the search's view (W2).
 func (s *Search) vocabulary(ctx context.Context, state *indexState) (*text.Vocabulary, error) {
 	v := s.indexes.vocabularyOf(s.x)
 	if !v.hasSegments(state.segments) {
-		// The load takes longer as the collection grows, so small owners leave it to the background goroutine.
+		// Loading the vocabulary takes longer as the collection grows. So a search within small owners leaves the load
+		// to the background goroutine, and collects the words from the owners' texts instead.
 		fewTexts := s.small() && s.Snippets*pointReadBytes < v.missingBytes(state.segments)
 		if s.texts != nil && fewTexts && s.owners != nil && s.x.matchesTexts() {
 			s.indexes.requestVocabulary(s.x)
-			// If a text can't be read, the segments give the same result, and the search may not need that text.
+			// If a text can't be read, fall back to the segments. They give the same result, and the search may never
+			// need that text.
 			if words, err := s.ownersVocabulary(ctx); err == nil {
 				return words, nil
 			}
@@ -138,8 +141,8 @@ func (w *Indexes) pollVocabularyRequests(ctx context.Context) {
 }
 
 func (w *Indexes) serveVocabularyRequest(ctx context.Context, x *Index) {
-	// Each search of a small owner repeats the request. Without a pause, scans of a damaged segment would hold up the
-	// rebuild that repairs the index.
+	// Pause after a failure, because each search of a small owner repeats the request. Repeated scans of a damaged
+	// segment would hold up the rebuild that repairs the index.
 	if x.preloadFailures.within(retryAfter) {
 		return
 	}
@@ -165,7 +168,8 @@ func (w *Indexes) preloadVocabulary(ctx context.Context, x *Index) error {
 	}
 	v := w.vocabularyOf(x)
 	segments := x.state.Load().segments
-	// A segment that a search has loaded is visited too, because it may still lack its word list.
+	// Visit a segment even if a search has already loaded its words, because its word list may still have to
+	// be written.
 	next := slices.IndexFunc(segments, func(s *Segment) bool { return !s.preloaded || !v.hasSegments([]*Segment{s}) })
 	if next < 0 {
 		return nil
@@ -265,7 +269,8 @@ func (x *Index) dropStaleVocabulary(state *indexState) {
 	if v.base == nil && v.hasSegments(state.segments) {
 		v.base = &now
 	}
-	// A word takes less than eight times as much in the vocabulary as it does in a segment.
+	// A word takes less than eight times as many bytes in the vocabulary as in a segment. So a vocabulary above this
+	// bound consists mostly of words that the index no longer has.
 	largerThanIndex := now.bytes > factor*indexBytes
 	if now.bytes > least && (largerThanIndex || v.base.outgrownByTurnover(now)) {
 		x.vocabulary.CompareAndSwap(v, nil)

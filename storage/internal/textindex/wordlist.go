@@ -7,20 +7,23 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/lexicon"
 )
 
-// A segment stores its terms between its posting lists, so listing them takes a scan of the whole segment. Therefore a
-// segment also has a word list: one row with the terms that belong in a vocabulary, in order, each followed by a 0.
+// A segment's terms are interleaved with its posting lists, so listing the terms takes a scan of the whole segment. To
+// avoid that scan, a segment also has a word list: one row with the terms that belong in a vocabulary, in order, each
+// followed by a zero byte.
 //
-// The row is optional, and a segment without it is scanned. Its key lies between the term index and the first postings.
-// Every release with format level 9 skips that gap when it reads the segment, and deletes it with the segment.
+// The word list is optional, and a segment without one is scanned. The list's key lies between the term index and the
+// first row of postings. Every release with format level 9, even one that knows no word lists, skips that key range
+// when it reads the postings, and deletes the range with the segment.
 
 const (
-	// A segment below minListedBytes is scanned quickly enough.
+	// A segment smaller than minListedBytes gets no word list, because scanning the segment is quick enough.
 	minListedBytes = 1 << 20
-	// maxWordListBytes limits the row, which is read and written at once. It has room for about three million words.
+	// maxWordListBytes limits a word list, because it is read and written in one piece. The limit allows about three
+	// million words.
 	maxWordListBytes = 32 << 20
 )
 
-// wordList is the value of that row.
+// wordList is the encoded word list of a segment.
 type wordList []byte
 
 // add appends a term if it is a word. A list that is too long to be stored stops growing.
@@ -47,7 +50,8 @@ func (x *Index) readWordList(ctx context.Context, r Reader, s *Segment) (words s
 	return "", false, err
 }
 
-// eachWord calls fn for each word of a segment, and perhaps for its other terms too.
+// eachWord calls fn for each word of a segment. If the segment has no word list, fn also gets the terms that
+// aren't words.
 func (s *Search) eachWord(ctx context.Context, segment *Segment, fn func(term string)) error {
 	words, found, err := s.x.readWordList(ctx, s.r, segment)
 	if err != nil {

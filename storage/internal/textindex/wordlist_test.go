@@ -43,7 +43,7 @@ func TestSmallOwnersDoNotWaitForTheVocabulary(t *testing.T) {
 	f.findsPaintWithoutAScan([]uint64{1}, numberedOwner(1))
 	f.findsPaintWithoutAScan([]uint64{0, 2}, numberedOwner(0), numberedOwner(2))
 	f.findsPaintWithoutAScan(nil, snippet.Owner{Type: "user", ID: "without snippets"})
-	f.preload() // which these searches have requested
+	f.preload() // the searches above have requested the vocabulary
 	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
 }
 
@@ -51,7 +51,7 @@ func TestOldSegmentsGetAWordListFromItsFormatLevel(t *testing.T) {
 	f, segment := newLargeSegment(t, 2000, false)
 	for _, packs := range []bool{false, true} {
 		f.commit(&Changes{PacksRows: packs})
-		f.found("paint") // a search may be faster than the background goroutine
+		f.found("paint") // a search may load the vocabulary before the background goroutine does
 		f.LoadVocabularies()
 		f.preload()
 		if _, stored := f.db.rows[string(f.index().wordListKey(segment))]; stored != packs {
