@@ -194,6 +194,7 @@ func (g *Group) build() {
 		spareLogBytes:    g.spareLogBytes,
 		upkeepInterval:   cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
 	}
+	g.snapshots.source, _ = g.state.(appliedSnapshotter)
 	g.membership = &membership{
 		o: g.o, log: g.log, state: g.state, tasks: g.tasks, replica: g.replica, roster: g.roster,
 		fencing:   g.fencing,

@@ -59,7 +59,7 @@ func (s diskState) withSnapshotOfState() diskState {
 }
 
 // replaceLostSnapshot makes I6 hold. It runs before checkStartup. term is the vote store's.
-func replaceLostSnapshot(p Parts, id *identity, term uint64, log *slog.Logger) error {
+func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term uint64, log *slog.Logger) error {
 	s, _, err := readDiskState(p, p.Log, term)
 	if err != nil {
 		return err
@@ -69,7 +69,7 @@ func replaceLostSnapshot(p Parts, id *identity, term uint64, log *slog.Logger) e
 		return err
 	}
 	log.Warn("start-up: taking a snapshot of the state", "reason", errSnapshotLost, "index", s.Applied)
-	err = snapshotState(p.StateMachine, p.Snapshots, func(uint64) (configurationSpan, error) { return *span, nil })
+	err = snapshotState(source, p.Snapshots, func(uint64) (configurationSpan, error) { return *span, nil })
 	if err != nil {
 		return fmt.Errorf("cluster: start-up: %w, and can't be replaced: %w: correct that and start again; or, %s",
 			errSnapshotLost, err, advice)
@@ -85,10 +85,9 @@ type appliedSnapshotter interface {
 // snapshotState takes a snapshot without Raft, which takes none until it has committed an entry since its start. That
 // may never happen: the quorum may depend on a follower that waits for this snapshot. The log isn't truncated.
 func snapshotState(
-	state StateMachine, store raft.SnapshotStore, configuration func(index uint64) (configurationSpan, error),
+	source appliedSnapshotter, store raft.SnapshotStore, configuration func(index uint64) (configurationSpan, error),
 ) error {
-	source, ok := state.(appliedSnapshotter)
-	if !ok {
+	if source == nil {
 		return fmt.Errorf("take a snapshot without Raft: %w", errors.ErrUnsupported)
 	}
 	taken, index, term, err := source.SnapshotApplied()

@@ -41,6 +41,8 @@ type snapshots struct {
 	log     *raftlog.Log
 	store   *recordingSnapshots
 	gate    *admission.Gate
+	// source is the state machine, or nil if the state machine can't take a snapshot without Raft.
+	source appliedSnapshotter
 	// delivered is guardedState.delivered, once Raft runs.
 	delivered *atomic.Uint64
 	// before is Parts.BeforeSnapshot.

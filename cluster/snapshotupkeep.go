@@ -78,12 +78,10 @@ func (s *snapshots) isLost() bool {
 
 // renew is like take, but also replaces the snapshot if Raft has not delivered the state's entries since its start.
 func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
-	state := s.replica.state
-	applied, _ := state.Applied()
-	_, supported := state.(appliedSnapshotter)
+	applied, _ := s.replica.state.Applied()
 	delivered := s.delivered.Load() >= applied
 	// A snapshot may be ahead of the state by no-ops, or during an install. An older one can't replace it.
-	if delivered || !supported || applied < s.index() {
+	if delivered || s.source == nil || applied < s.index() {
 		return s.take(ctx)
 	}
 	return s.takeWithoutRaft()
@@ -91,7 +89,7 @@ func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
 
 // takeWithoutRaft takes a snapshot of the state, and keeps the log.
 func (s *snapshots) takeWithoutRaft() (index uint64, err error) {
-	err = snapshotState(s.replica.state, s.store, func(index uint64) (configurationSpan, error) {
+	err = snapshotState(s.source, s.store, func(index uint64) (configurationSpan, error) {
 		return configurationAt(index, recordedConfiguration(s.store.dir), s.log)
 	})
 	s.metrics.snapshot(err)

@@ -37,10 +37,18 @@ type localCatalog struct {
 	freshness catalogFreshness
 	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Shards.Excluded.
 	rejection atomic.Pointer[error]
+	// defaultQuota implements Shards.DefaultQuota. In the default shard it is the optional method DefaultQuota of
+	// State, or returns nil if State lacks that method. In other shards it reads the stored catalog.
+	defaultQuota func() *command.Quota
 }
 
 func newLocalCatalog(ln *localNode) *localCatalog {
-	return &localCatalog{localNode: ln, freshness: catalogFreshness{since: time.Now()}}
+	lc := &localCatalog{localNode: ln, freshness: catalogFreshness{since: time.Now()}}
+	lc.defaultQuota = func() *command.Quota { return lc.storedCopy().GetDefaultQuota() }
+	if state, ok := ln.o.State.(interface{ DefaultQuota() *command.Quota }); ok && ln.o.Name == Default {
+		lc.defaultQuota = state.DefaultQuota
+	}
+	return lc
 }
 
 // storedCopy returns this node's copy of the catalog. It is nil on a node of the default shard, and before the first
@@ -97,18 +105,6 @@ func (lc *localCatalog) limits() []*command.RateLimit {
 		return lc.o.State.Limits()
 	}
 	return lc.stored.Load().GetRateLimits()
-}
-
-// defaultQuota implements Shards.DefaultQuota.
-func (lc *localCatalog) defaultQuota() *command.Quota {
-	if lc.o.Name != Default {
-		return lc.stored.Load().GetDefaultQuota()
-	}
-	// The method is optional, because the interface State is released.
-	if state, ok := lc.o.State.(interface{ DefaultQuota() *command.Quota }); ok {
-		return state.DefaultQuota()
-	}
-	return nil
 }
 
 // loadCopy loads the copy of the catalog that the previous run stored. A damaged copy is treated as a missing one.

@@ -242,19 +242,8 @@ func (s *Shards) awaitSecondShard(ctx context.Context) bool {
 			return false
 		}
 		if s.o.Name == Default { // the default shard gets a catalog only through a log entry
-			s.waitForEntry(ctx, applied)
+			_ = s.waitApplied(ctx, applied+1)
 		}
-	}
-}
-
-// waitForEntry waits until an entry after an index is applied, or ctx ends. It may return earlier.
-func (s *Shards) waitForEntry(ctx context.Context, index uint64) {
-	// The method is optional, because the interface State is released.
-	state, ok := s.o.State.(interface {
-		WaitApplied(ctx context.Context, index uint64) error
-	})
-	if ok {
-		_ = state.WaitApplied(ctx, index+1)
 	}
 }
 
