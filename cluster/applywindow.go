@@ -19,12 +19,12 @@ const (
 	applyWindowBytes = logCacheBytes
 	// applyWindowEntries is the number of batches that Raft's queue holds. A batch may be a single entry.
 	applyWindowEntries = 128
-	// replayWindowBytes is the bound for a new leader. It exceeds the largest batch, because the state machine gets
-	// nothing of a batch until Raft has read all of it.
+	// replayWindowBytes replaces applyWindowBytes while a new leader applies its log. It must exceed the largest batch,
+	// because the state machine gets no entry of a batch until Raft has read the whole batch.
 	replayWindowBytes = (maxAppendEntries + 1) * command.MaxEntryBytes
 	// replayPoll is how often a new leader checks whether there is room for the next entry.
 	replayPoll = 5 * time.Millisecond
-	// drainTimeout is how long a node that stops may take to pass over its unapplied log.
+	// drainTimeout is how long a stopping leader waits for Raft to deliver the unapplied entries: see drain.
 	drainTimeout = 5 * time.Second
 )
 
@@ -63,7 +63,7 @@ func (w *applyWindow) slideTo(index uint64) {
 	}
 }
 
-// entrySize stands for an entry without holding on to its memory.
+// entrySize holds the index and the size of an entry, so that the entry's data can be garbage collected.
 type entrySize struct{ index, bytes uint64 }
 
 func sizesOf(entries []*raft.Log) []entrySize {
@@ -74,8 +74,8 @@ func sizesOf(entries []*raft.Log) []entrySize {
 	return sizes
 }
 
-// limit returns a commit index, or the last entry of the window if that is lower. The incoming entries are about to
-// become the end of the log.
+// limit returns the commit index that Raft may be told: commit, or the last index in the window if that is lower.
+// incoming describes the entries that Raft is about to append to the log.
 func (w *applyWindow) limit(commit uint64, incoming []entrySize) uint64 {
 	var entries, bytes uint64
 	for index, size := range w.unapplied(incoming) {
@@ -121,8 +121,9 @@ func (w *applyWindow) unapplied(incoming []entrySize) iter.Seq2[uint64, uint64] 
 	}
 }
 
-// isBacklogged reports whether the log reaches beyond the window while the state machine has entries to apply. Without
-// such entries, waiting would make no room: only the leader's next request can commit more.
+// isBacklogged reports whether the unapplied log is larger than the window, and the state machine has committed entries
+// to work on. If it has none, delaying an append would make no room, because only the leader's next request can commit
+// more entries.
 func (w *applyWindow) isBacklogged() bool {
 	log := w.replica.entries
 	start := w.start.Load()
@@ -133,7 +134,8 @@ func (w *applyWindow) isBacklogged() bool {
 	return commit > start && log.BytesBetween(start, commit) > (commit-start)*emptyEntryBytes
 }
 
-// awaitRoom waits while Raft is queueing committed entries and this one lies too far ahead, or until the context ends.
+// awaitRoom delays Raft's read of a committed entry that Raft has yet to queue for the state machine. It returns once
+// the entry is within replayWindowBytes of start, or the context ends. Reads of other entries don't wait.
 func (w *applyWindow) awaitRoom(ctx context.Context, index uint64) {
 	r := w.replica.raft.Load()
 	isBeingQueued := r != nil && r.AppliedIndex() < index && index <= r.CommitIndex()
@@ -144,8 +146,9 @@ func (w *applyWindow) awaitRoom(ctx context.Context, index uint64) {
 	}
 }
 
-// drain lets a new leader finish queueing its log for a state machine that discards the entries. Once Raft is shut
-// down, nothing empties the queue, and Raft would read the rest of the log into memory.
+// drain is called when the node stops, while the state machine discards all entries. It waits until a leader's Raft has
+// queued all committed entries. If Raft were shut down first, nothing would empty the queue, and Raft would read the
+// rest of the log into memory.
 func (w *applyWindow) drain() {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()

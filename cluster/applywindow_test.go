@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// windowOver returns a window at the beginning of a log whose entries have that much data.
+// windowOver returns a window at the beginning of a new log. Each run is a number of entries, and the bytes of data in
+// each of them.
 func windowOver(t *testing.T, runs ...[2]int) *applyWindow {
 	t.Helper()
 	log, err := raftlog.Open(openTestLog(t, t.TempDir()), raftlog.Options{})
@@ -111,7 +112,7 @@ func checkHeartbeatsOvertake(t *testing.T, of *inbox) {
 	}
 }
 
-// watchedLog calls functions for the reads and the appends of a log. They may be nil.
+// watchedLog is a log with optional hooks, which it calls when entries are read or appended.
 type watchedLog struct {
 	raftlog.Store
 	read     func(index uint64)
@@ -171,7 +172,8 @@ func TestANewLeaderReadsALongLogAsItIsApplied(t *testing.T) {
 		t.Error("an entry beyond the window was queued before anything was applied")
 	}
 
-	// It is stopped in the middle of its first batch. Raft may drop any later one, so none may be applied.
+	// The node is stopped in the middle of its first batch. Raft may then drop any later batch, so no later batch may
+	// be applied.
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)

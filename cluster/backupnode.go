@@ -12,10 +12,11 @@ import (
 )
 
 const (
-	// maxBackupLag is how old the state of the backup node may be. It is far above the lag after a burst of writes,
-	// because another node's first backup copies all files.
+	// maxBackupLag is how far a node's state may lag before another node takes over the backups. It is far above the
+	// lag after a burst of writes, because a change is costly: the new node's first backup copies all files.
 	maxBackupLag = 9 * time.Second
-	// backupHoldDown is how long a member that has lagged is passed over, so that the turn doesn't flap under load.
+	// backupHoldDown is how long other members are preferred to one that has lagged, so that the choice of the backup
+	// node doesn't flap under load.
 	backupHoldDown = time.Minute
 )
 
@@ -33,32 +34,35 @@ func (l *backupLag) observe(lags bool) (recently bool) {
 	return seen != nil && time.Since(*seen) < backupHoldDown
 }
 
-// backupStatus is what a member tells the others for the choice of the backup node. Nodes of format level 9 and below
-// don't send it. Meanwhile two nodes may choose themselves, which does no harm.
+// backupStatus is what a member tells the others, so that all choose the same backup node. Nodes of format level 9 and
+// below don't send it. While the cluster has such nodes, two nodes may each choose themselves, which does no harm.
 type backupStatus struct {
-	// OldestEntry is the first entry that the member could archive; 0: it has no schedule.
+	// OldestEntry is the first entry that the member could archive, or 0 if the member has no backup schedule.
 	OldestEntry uint64 `json:"oldest_entry"`
 	loghold.Archive
-	// BackedUp is the index of its last backup; 0: it has made none.
+	// BackedUp is the log index of the member's last backup, or 0 if it has made none.
 	BackedUp uint64 `json:"backed_up"`
-	// Behind says that its state is old, that it is catching up, or that its disk has no room for entries.
+	// Behind is true if the member's state is stale, the member is catching up, or its disk has no room for entries.
 	Behind bool `json:"behind,omitempty"`
-	// Lagged says that it couldn't keep up with the leader a short while ago.
+	// Lagged is true if the member has failed to keep up with the leader within the last backupHoldDown.
 	Lagged bool `json:"lagged,omitempty"`
-	// Syncs says how fast its disk is.
+	// Syncs has the durations of the member's latest log syncs.
 	Syncs syncTimes `json:"syncs,omitempty"`
 }
 
 func (g *Group) backupStatus() (s backupStatus) {
 	if g.o.HoldForArchiver {
-		s.OldestEntry = g.OldestEntry() // first, because it follows Archived
+		// Read this before Archived. The log is truncated as the archive grows, so the other order could show a gap
+		// that doesn't exist.
+		s.OldestEntry = g.OldestEntry()
 		s.Archive = g.LogHold().Positions().Archive
 	}
 	s.BackedUp = g.identity.record().BackedUp
 	_, fresh := g.reads.within(maxBackupLag)
 	caughtUp := g.reads.catchUp.isDone()
 	s.Behind = !fresh || !caughtUp || g.gate.Disk().Full || g.host.o.OutOfSpace()
-	// A restart or an election says nothing about a node's speed, so the turn returns at once after those.
+	// Lag after a restart or during an election says nothing about a node's speed. It doesn't count here, so the node
+	// can be the backup node again as soon as it has caught up.
 	s.Lagged = g.backupLag.observe(!fresh && caughtUp && g.Leader().ID != "")
 	s.Syncs = g.disk.recent()
 	return s
@@ -68,7 +72,7 @@ func (g *Group) backupStatus() (s backupStatus) {
 // clock, or 0 if this node's log has none. It dates a backup that is made without a leader.
 func (g *Group) ProposedMs(index uint64) int64 { return proposedMs(g.entries, index) }
 
-// OldestEntry returns the index from which on this node's log has all entries.
+// OldestEntry returns the first index of this node's usable log. No later entry is missing.
 func (g *Group) OldestEntry() uint64 {
 	if snapshot, superseded := g.snapshots.supersedesLog(); superseded {
 		return snapshot + 1
@@ -77,12 +81,13 @@ func (g *Group) OldestEntry() uint64 {
 	return max(1, first)
 }
 
-// NoteBackup records that this node has made a backup at an index, so that it also makes the next ones.
+// NoteBackup records that this node has made a backup at an index, so that backupNode prefers it for the next backups.
 func (g *Group) NoteBackup(index uint64) error {
 	return g.identity.update(func(r *identityRecord) { r.BackedUp = index })
 }
 
-// backupRoles are the roles of members. A voter is a candidate for as long as there is no majority.
+// backupRoles are the roles in which a node may make backups. They include Candidate, because a voter has that role for
+// as long as there is no majority.
 var backupRoles = []contract.Role{contract.Learner, contract.Follower, contract.Candidate, contract.Leader}
 
 // backupNode chooses the node that makes backups and archives the log; "" if none can. backups has an element for each
@@ -110,7 +115,7 @@ func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 		b := backups[i]
 		archives := archived > 0 && b.OldestEntry > 0
 		continues := archives && b.OldestEntry <= archived+1
-		progress := uint64(math.MaxUint64) // the same for all that keep up, although their indexes differ
+		progress := uint64(math.MaxUint64) // nodes that keep up rank equally, although their indexes differ
 		if b.Behind {
 			progress = n.AppliedIndex
 		}
@@ -126,7 +131,8 @@ func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
 	return id
 }
 
-// hasSlowestDisk reports whether a member's disk is much slower than that of each other member that has measured one.
+// hasSlowestDisk reports whether a member's disk is much slower than every other member's disk. It ignores members that
+// report no sync times, and returns false if that leaves none to compare with.
 func hasSlowestDisk(backups []backupStatus, member int) (slowest bool) {
 	for i, other := range backups {
 		if i == member || len(other.Syncs) == 0 {

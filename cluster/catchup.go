@@ -5,19 +5,20 @@ import (
 	"time"
 )
 
-// maxCatchUpLag is how long after learning a commit index a node may apply it, and count as caught up. It isn't 0,
-// because under steady writes a follower never has the newest entry.
+// A node has caught up if it applies the leader's commit index within maxCatchUpLag of learning that index. The limit
+// isn't 0, because under steady writes a follower never has the newest entry.
 const maxCatchUpLag = 2 * time.Second
 
 // catchUp tracks whether this node has caught up since it was last away: stopped, installing a snapshot, or out of
-// contact with a leader. Lag alone doesn't undo that, or a burst of writes would make all followers unready at once.
+// contact with a leader. A node that merely lags afterwards still counts as caught up. Otherwise a burst of writes
+// would make all followers unready at once.
 type catchUp struct {
 	// maxSilence is how long a node may go without a successful read round before it counts as away.
 	maxSilence time.Duration
 
 	mu       sync.Mutex // guards the fields below
 	answered time.Time  // when a round last succeeded
-	awayAt   time.Time  // rounds that were sent before this prove nothing
+	awayAt   time.Time  // the last call of restart; read rounds that were sent earlier don't count
 	done     bool
 }
 
@@ -39,8 +40,8 @@ func (c *catchUp) roundAnswered(r *round) {
 	c.answered = r.answered
 }
 
-// roundApplied notes that the index of a round is applied, and reports whether this node has caught up. An old round
-// doesn't count, because any amount may have been written since.
+// roundApplied notes that this node has applied the commit index from a read round, and reports whether the node has
+// caught up. An old round doesn't count, because the leader may have committed many entries since.
 func (c *catchUp) roundApplied(r *round) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,8 @@ func TestANodeHasCaughtUpOnlyWithARecentCommitIndex(t *testing.T) {
 		state := newMachine()
 		g := (&Group{o: DefaultOptions(), state: state, replica: &replica{}}).newReads()
 		var commit uint64
-		// follow lets seconds pass, with one write and one round in each. The node lags by that many seconds.
+		// follow simulates some seconds, with one write and one read round in each. The node applies each write lag
+		// seconds late.
 		follow := func(seconds int, lag uint64) {
 			for range seconds {
 				time.Sleep(time.Second)

@@ -36,7 +36,8 @@ type recordingSnapshots struct {
 	mu  sync.Mutex // held while the file is replaced
 }
 
-// Create records the configuration first, so that the log is never truncated beyond the record.
+// Create writes configurationFile before it creates the snapshot, so that a configuration is always recorded before its
+// entry is truncated from the log.
 func (s *recordingSnapshots) Create(
 	version raft.SnapshotVersion, index, term uint64, c raft.Configuration, from uint64, transport raft.Transport,
 ) (raft.SnapshotSink, error) {

@@ -78,10 +78,13 @@ func (d *diskRole) run(ctx context.Context) {
 		if leads {
 			anyFull = d.look(ctx, !mayLead, time.Now())
 		} else {
-			// Until a new leader has asked the voters, it expects that one can take over, so that clients retry soon.
+			// If this node is elected, its gate assumes that another voter can take over until look has asked the
+			// voters. Clients whose writes are refused meanwhile then retry soon.
 			d.gate.SetVoters(false, len(d.replica.otherVoters()) > 0)
 		}
-		// The gate must learn soon that there is space again, and a node whose disk hangs only seems idle.
+		// An idle node waits for the next entry, but not if a disk is short of space or a write is pending. The gate
+		// must learn soon that there is space again, and a node whose disk hangs applies no entries although it has
+		// work.
 		waitsForDisk := d.disk.waiting() > 0 || d.proposals.suspended.Load()
 		if mayLead && !anyFull && !waitsForDisk {
 			d.waitWhileIdle(ctx, applied)
@@ -104,7 +107,8 @@ func (d *diskRole) waitWhileIdle(ctx context.Context, index uint64) {
 // slow. It reports whether a voter's disk is full.
 func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull bool) {
 	others := d.replica.otherVoters()
-	syncs := d.disk.recent() // first, so that a stall of all disks shows in the others' times too
+	// Read this node's times first. If they include a stall of all disks, the voters' times then include it too.
+	syncs := d.disk.recent()
 	progress := d.roster.progress(ctx, others)
 	full, room, canLead := 0, 0, false
 	count := func(isFull bool) {
@@ -163,8 +167,8 @@ func (d *diskRole) handOverToFaster(ctx context.Context, to raft.Server, now tim
 		d.leadership.transferLeadershipTo(ctx, string(to.ID))
 		return
 	}
-	// The write that hangs may block Raft's main loop, which then starts no transfer. But the log can't grow either,
-	// so the successor has all entries, and only the transfer's last step is needed.
+	// The hanging write may block Raft's main loop, so Raft can't run a transfer. But the log can't grow either, so the
+	// successor already has all entries. It is enough to send TimeoutNow, the last step of a transfer.
 	request := timeoutNowRequest(d.replica.id, d.roster.self.RaftAddr)
 	if err := d.replica.inbox.Load().TimeoutNow(to.ID, to.Address, request, new(raft.TimeoutNowResponse)); err != nil {
 		d.log.Warn("the leadership was not handed over", "error", err)

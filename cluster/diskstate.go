@@ -84,7 +84,7 @@ func planStartup(s diskState) (startupPlan, error) {
 			"state does not come from this log",
 			s.Applied, s.AppliedTerm, s.TermAtApplied)
 	}
-	if s.Applied == 0 && s.First > 1 { // I2, in the case that an operator can recognize
+	if s.Applied == 0 && s.First > 1 { // a violation of I2 that gets its own message, because its cause is clear
 		return refuse("the state is lost: it is missing or empty, and can't be rebuilt, because there is no "+
 			"snapshot and the log begins at %d", s.First)
 	}

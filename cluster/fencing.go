@@ -32,7 +32,7 @@ type fencingState struct {
 	// winningLineage is set once this node has met a copy of its cluster that lost to it. The lineage names the copy
 	// as replaced, so that the copy's nodes stop when they see it in a handshake.
 	winningLineage atomic.Pointer[contract.Lineage]
-	// replacedOld is true once this node has met its cluster's predecessor, and the recovered cluster has won.
+	// replacedOld is true once this node has met the old cluster from which its own was recovered, and its own has won.
 	replacedOld atomic.Bool
 	// notMember is why this node is not a member, or nil.
 	notMember atomic.Pointer[error]

@@ -62,7 +62,7 @@ func TestANodeWithoutDataRefusesWrites(t *testing.T) {
 	}
 }
 
-// patientContext names a deadline, but doesn't end then.
+// patientContext reports a deadline, but isn't cancelled when the deadline passes.
 type patientContext struct {
 	context.Context
 	deadline time.Time
@@ -70,8 +70,9 @@ type patientContext struct {
 
 func (c patientContext) Deadline() (time.Time, bool) { return c.deadline, true }
 
-// A write that is still in the leader's queue at its deadline is not applied, and the client learns that. Here the
-// follower waits for the leader's response however late it is. Package outbox tests the time that is left for it.
+// A write that is still in the leader's queue at its deadline is not applied, and the client is told so. In this test
+// the follower waits for the leader's response however late it is. Package outbox tests how much time the response
+// gets.
 func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(_ string, o *nodeOptions) {

@@ -225,7 +225,8 @@ func (g *Group) build() {
 func (g *Group) applyGap() uint64 {
 	applied, _ := g.state.Applied()
 	commit := g.replica.commitIndex()
-	if inbox := g.replica.inbox.Load(); inbox != nil { // a follower's Raft knows only of the entries in the window
+	// A follower's Raft is only told of the commits within the apply window, so use the leader's commit index.
+	if inbox := g.replica.inbox.Load(); inbox != nil {
 		last, _ := g.entries.LastIndex()
 		commit = max(commit, min(last, inbox.leaderCommit.Load()))
 	}
@@ -406,7 +407,8 @@ func (g *Group) Commands(f func(*command.Command)) error {
 // committed and applied here. The first is not index+1 if this node has no entry of that index any
 // more. At most maxBytes are returned, but always one entry if there is one.
 func (g *Group) LogRecords(index uint64, maxBytes int) (first uint64, records [][]byte, err error) {
-	applied, _ := g.state.Applied() // first, because an install may supersede the log
+	// Read the applied index before OldestEntry, because a snapshot install may supersede the log in between.
+	applied, _ := g.state.Applied()
 	first = max(index+1, g.OldestEntry())
 	for next, bytes := first, 0; next <= applied && bytes < maxBytes; next++ {
 		record, err := g.entries.Record(next)

@@ -12,7 +12,7 @@ import (
 
 // This file connects package loghold to the group.
 
-// LogHold returns what keeps the log for its readers. It is for the node's own backups.
+// LogHold returns the hold through which this node's backups keep the log from being truncated.
 func (g *Group) LogHold() loghold.ForBackups { return g.snapshots.hold }
 
 func (g *Group) newLogHold() *loghold.Hold {
@@ -29,8 +29,8 @@ func (g *Group) newLogHold() *loghold.Hold {
 	return hold
 }
 
-// RecordArchive makes the node remember across a restart what it knows of the archive, so that it can name a gap
-// without the store.
+// RecordArchive saves what this node knows of the log archive in its identity file. After a restart, the node can then
+// report a gap in the archive even if the backup store is unreachable.
 func (g *Group) RecordArchive() error {
 	if g.LogHold().Positions().Archive == g.identity.record().Archive {
 		return nil
@@ -38,7 +38,7 @@ func (g *Group) RecordArchive() error {
 	return g.identity.update(func(r *identityRecord) { r.Archive = g.LogHold().Positions().Archive })
 }
 
-// logReaders asks the other members how far they are.
+// logReaders asks the other members for their applied indexes, and for the log positions that their backups need.
 func (g *Group) logReaders(ctx context.Context) (members []loghold.Member) {
 	isSelf := func(s raft.Server) bool { return string(s.ID) == g.replica.id }
 	others := slices.DeleteFunc(slices.Clone(g.replica.servers()), isSelf)
@@ -50,7 +50,7 @@ func (g *Group) logReaders(ctx context.Context) (members []loghold.Member) {
 	return members
 }
 
-// databaseBytes returns 0 if the size is unknown.
+// databaseBytes returns the size of the state, or 0 if it is unknown.
 func (g *Group) databaseBytes() (bytes uint64) {
 	if g.parts.Storage != nil {
 		_, bytes, _ = g.parts.Storage()

@@ -116,7 +116,8 @@ func TestEntriesThatWereNeverCommittedAreNotHeld(t *testing.T) {
 	}
 }
 
-// The gate refuses a write that doesn't fit beside those in flight, so the hold must leave room for them too.
+// The gate refuses a write unless the disk has room for it and for all writes in flight. So the log hold must leave
+// room for the writes in flight too.
 func TestTheHoldGivesWayToWritesInFlight(t *testing.T) {
 	const mark, inFlight = 100 << 20, 40 << 20
 	c := newHoldingCluster(t, false, true)

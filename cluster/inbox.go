@@ -41,11 +41,12 @@ type inbox struct {
 	last lastAppend
 	// heard is when the leader that sent last.request has last sent anything.
 	heard time.Time
-	// granted is the commit index that Raft has got with last.request. It is lower if the window was full.
+	// granted is the highest commit index that Raft has been told for last.request. It is below the leader's commit
+	// index while the apply window is full.
 	granted uint64
 	// newest describes the entries that came with last.request. Raft may not have stored them yet.
 	newest []entrySize
-	// quiet fires askCommitAfter after a request that has left entries uncommitted.
+	// quiet fires when askCommitAfter has passed since a request that left entries uncommitted.
 	quiet *time.Timer
 	// delayed is an append that waits for the state machine, at most until overdue fires. Both are nil if none waits.
 	delayed *raft.RPC
@@ -75,8 +76,9 @@ func (b *inbox) tellCommit(c namedCommit) {
 	b.commits <- c
 }
 
-// maxLeaderSilence is how long after the leader's last request this node still grants withheld commits. That is a third
-// of the heartbeat timeout, so the grants put off an election by no more than that.
+// maxLeaderSilence is how long after the leader's last request this node still tells Raft of withheld commits. Raft
+// takes each such grant for a request of the leader, so grants can delay an election by this long. It is a third of the
+// heartbeat timeout, because o.Timeout is two heartbeat timeouts.
 func (b *inbox) maxLeaderSilence() time.Duration { return b.o.Timeout / 6 }
 
 // maxAppendDelay is how long an append may wait for the state machine. The rest of the request's timeout is left for
@@ -125,18 +127,19 @@ func (b *inbox) run(ctx context.Context) {
 	}
 }
 
-// receive passes on a request of another node, or delays it.
+// receive passes another node's request to Raft, but delays an append while the state machine is backlogged.
 //
-// Delaying appends is backpressure: it keeps the log from running far ahead of the state, which this node would have
-// to make up for if it were elected. Heartbeats and votes overtake the delayed append. It passes well before the
-// leader's timeout in any case, because the window bounds the memory without its help.
+// The delay is backpressure: it keeps the log from running far ahead of the state. If this node were elected, it would
+// have to apply that backlog first. Heartbeats and votes overtake the delayed append. The append is always passed on
+// well before the leader's timeout, which is safe because the apply window alone bounds the memory.
 func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
 	a, isAppend := rpc.Command.(*raft.AppendEntriesRequest)
 	if isAppend && a.Term >= b.last.request.Term {
 		b.heard = time.Now()
 	}
 	if isAppend && len(a.Entries) > 0 {
-		b.passDelayed(ctx) // its sender has given up, or has been replaced
+		// A new append means that the sender of the delayed one has given up, or is no longer the leader.
+		b.passDelayed(ctx)
 		if b.window.isBacklogged() {
 			b.delayed = new(rpc)
 			b.overdue = time.After(b.maxAppendDelay())
@@ -215,7 +218,7 @@ func (b *inbox) timeoutNow(ctx context.Context, id, addr string) {
 	}
 }
 
-// timeoutNowRequest returns that request from the node with an id and an address.
+// timeoutNowRequest returns a request that makes its receiver start an election at once. id and addr name the sender.
 func timeoutNowRequest(id, addr string) *raft.TimeoutNowRequest {
 	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
 		ProtocolVersion: raft.ProtocolVersionMax,
@@ -278,8 +281,8 @@ func (l *lastAppend) pass(a *raft.AppendEntriesRequest) {
 // uncommitted reports whether Raft has entries that it doesn't know to be committed.
 func (l *lastAppend) uncommitted() bool { return l.request.LeaderCommitIndex < l.request.PrevLogEntry }
 
-// raiseCommit records the commit index that a read has brought, and reports whether the commit index of l.request has
-// risen. If so, inbox.grantCommit has news for Raft.
+// raiseCommit records a commit index that a read round has fetched from the leader, and reports whether that has raised
+// the commit index of l.request. If so, the caller tells Raft through inbox.grantCommit.
 func (l *lastAppend) raiseCommit(c namedCommit) bool {
 	l.commit = c
 	l.read = time.Now()

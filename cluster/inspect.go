@@ -25,7 +25,7 @@ type Inspection struct {
 	FirstLog     uint64 `json:"first_log_index"`
 	LastLog      uint64 `json:"last_log_index"`
 	LastLogTerm  uint64 `json:"last_log_term"`
-	// TakeSnapshot, Restore and DropLog say what a start would do first, and Reason why.
+	// TakeSnapshot, Restore and DropLog are the repairs that the node would make at its next start. Reason says why.
 	TakeSnapshot bool   `json:"take_snapshot"`
 	Restore      bool   `json:"restore_snapshot"`
 	DropLog      bool   `json:"drop_log"`
@@ -57,8 +57,8 @@ func Inspect(
 	return InspectWithMembers(dataDir, applied, term, nil, snapshots, log)
 }
 
-// InspectWithMembers is Inspect for a caller that has read the members in the state. They decide whether a lost
-// snapshot of an earlier release can be replaced.
+// InspectWithMembers is like Inspect, but also takes the members that the state lists. Earlier releases didn't record
+// the Raft configuration, so a lost snapshot of theirs may only be replaceable if this node is the sole member.
 func InspectWithMembers(
 	dataDir string, applied, term uint64, members []*command.Member, snapshots raft.SnapshotStore, log raftlog.Store,
 ) (Inspection, error) {

@@ -88,7 +88,7 @@ func (w *joinWatch) others() map[string]string {
 	}
 	for _, s := range w.replica.servers() {
 		m, _ := w.roster.row(string(s.ID))
-		// The state lags behind the configuration, so a row may be from before its member moved.
+		// The state lags behind the Raft configuration, so its record of a member may still have an old address.
 		current := s.Address == serverAddress(m.ID, m.RaftAddr)
 		if current && m.ID != w.roster.self.ID && m.HTTPAddr != "" {
 			others[strings.TrimRight(m.HTTPAddr, "/")] = m.ID

@@ -35,7 +35,8 @@ type leaderLog struct {
 	awaitRoom func(index uint64)
 }
 
-// GetLog keeps a new leader from reading a long unapplied log into memory at once.
+// GetLog reads an entry, but first waits for room in the apply window. Otherwise a new leader would read a long
+// unapplied log into memory at once.
 func (l leaderLog) GetLog(index uint64, entry *raft.Log) error {
 	l.awaitRoom(index)
 	return l.Log.GetLog(index, entry)
@@ -52,13 +53,15 @@ func (l leaderLog) StoreLogs(entries []*raft.Log) error {
 	return l.StoreLogsAsync(entries)
 }
 
-// DeleteRange leaves the truncation after a snapshot to the hold. Raft doesn't mind a longer log.
+// DeleteRange doesn't truncate the log after a snapshot itself. It lets the log hold remove those entries once no
+// reader needs them. Raft works correctly with a log that is longer than it expects.
 func (l leaderLog) DeleteRange(first, last uint64) error {
 	newest, err := l.LastIndex()
 	if err != nil {
 		return err
 	}
-	// Only entries that conflict with a leader's are deleted up to the end. And no reader can use a superseded log.
+	// Two deletions happen at once. A range that reaches the end of the log has entries that conflict with the
+	// leader's. And a log that an installed snapshot has superseded is of no use to any reader.
 	if _, superseded := l.snapshots.supersedesLog(); last >= newest || superseded {
 		return l.Log.DeleteRange(first, last)
 	}

@@ -23,11 +23,11 @@ const (
 	pingInterval = time.Second
 )
 
-// leaderPort notices that this node can't connect to its leader. Raft doesn't, because the leader opens Raft's
-// connections. So the leader stays in office while every forwarded write fails.
+// leaderPort detects that this node can't connect to its leader. Raft doesn't notice that, because replication uses
+// connections that the leader opens. So no election starts, although every forwarded write fails.
 //
-// An unanswered read round only raises the suspicion, because an overloaded leader causes that too. A handshake on a
-// new connection decides, which waits for neither the log nor a queue.
+// An unanswered read round is no proof, because the leader may only be overloaded. So leaderPort then tries a handshake
+// on a new connection, which the leader answers without waiting for its log or for a queue.
 type leaderPort struct {
 	tuning tuning
 	roster *roster
@@ -53,7 +53,7 @@ func (p *leaderPort) called(leader raft.ServerAddress, sent time.Time, err error
 	}
 }
 
-// current returns the outage of the present leader, or nil. It forgets that of a former leader.
+// current returns the outage of the current leader, or nil. It discards an outage of a former leader.
 func (p *leaderPort) current() *outage {
 	o := p.outage.Load()
 	if o == nil {
@@ -66,7 +66,7 @@ func (p *leaderPort) current() *outage {
 	return o
 }
 
-// failingFor returns an error that names the leader's address if it has been unreachable for that long.
+// failingFor returns an error with the leader's address if the leader has been unreachable for at least d.
 func (p *leaderPort) failingFor(d time.Duration) error {
 	o := p.current()
 	if o == nil || o.cause.Load() == nil || time.Since(o.since) < d {

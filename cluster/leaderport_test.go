@@ -55,7 +55,7 @@ func TestAShortOutageOfTheLeadersPortIsNamedOnlyAtAStart(t *testing.T) {
 // Requests to an overloaded leader time out, but it still takes connections.
 func TestASlowLeaderIsNotUnreachable(t *testing.T) {
 	_, _, learner := leaderAndLearner(t, 0)
-	port := &leaderPort{roster: learner.roster, log: learner.log} // which no read round resets
+	port := &leaderPort{roster: learner.roster, log: learner.log} // a separate one, so that no read round resets it
 	_, addr := learner.replica.otherLeader()
 	port.called(addr, time.Now().Add(-time.Hour), context.DeadlineExceeded)
 	must(t, port.failingFor(0))

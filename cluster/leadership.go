@@ -137,8 +137,8 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 	}
 }
 
-// initCluster gives a new cluster its id and its format level. It precedes the first tick, which makes the nodes ready,
-// so that a client's first request isn't refused for the level.
+// initCluster gives a new cluster its id and its format level. It runs before the first tick, which makes the nodes
+// ready. Otherwise a client's first request could be refused because the format level is still too low.
 func (l *leadership) initCluster(ctx context.Context) {
 	name := &command.Command_InitCluster{InitCluster: &command.InitCluster{ClusterId: l.identity.clusterID()}}
 	if _, err := l.proposals.system(ctx, "name the cluster", &command.Command{Op: name}); err == nil {

@@ -11,14 +11,15 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Invariant I6: a snapshot reaches the beginning of the log. Without one, the library panics at its start, and a leader
-// has nothing to send to a new follower. If somebody deletes the snapshot, the state still has all that was in it, so
-// the node takes another: here before Raft starts, and in snapshotupkeep.go while it runs.
+// Invariant I6: a snapshot covers all entries before the beginning of the log. Without such a snapshot, the Raft
+// library panics at its start, and a leader has nothing to send to a new follower. If somebody deletes the snapshot,
+// the state still has all of its data, so the node takes a new snapshot. This file does so before Raft starts, and
+// snapshotupkeep.go while Raft runs.
 
 var errSnapshotLost = errors.New("the snapshot is missing or incomplete")
 
-// planReplacement returns the configuration for the snapshot that must be taken before Raft starts. It returns nil if
-// none is needed, or if the state is unfit for one, which planStartup then explains.
+// planReplacement returns the Raft configuration for the snapshot that must be taken before Raft starts. It returns nil
+// if no snapshot is needed. It also returns nil if the state doesn't fit the log, which planStartup reports later.
 func planReplacement(
 	s diskState, dir, nodeID string, members []*command.Member, logs raft.LogStore,
 ) (*configurationSpan, error) {
@@ -28,7 +29,8 @@ func planReplacement(
 	recorded := recordedConfiguration(dir)
 	switch {
 	case s.Applied > s.Last && s.Applied == recorded.To:
-		// The log has lost nothing: no entry has followed an install or a recovery.
+		// The state is ahead of the log, but no entries are lost. The state is exactly at the lost snapshot, which came
+		// from an install or a recovery, and no entry has been written since.
 		s = s.withSnapshotOfState()
 	case s.First <= s.Snapshot+1:
 		return nil, nil
@@ -38,7 +40,7 @@ func planReplacement(
 	}
 	span, err := configurationAt(s.Applied, recorded, logs)
 	if errors.Is(err, errUnknownVoters) && len(members) == 1 && members[0].GetNodeId() == nodeID {
-		// Earlier releases kept no record. The state doesn't say who votes, but a sole member must.
+		// Earlier releases wrote no configurationFile. The state doesn't say who votes, but a sole member is a voter.
 		alone := firstConfiguration([]bootstrap.Server{{ID: nodeID, Addr: members[0].GetRaftAddr()}})
 		return &configurationSpan{From: s.Applied, To: s.Applied, Configuration: alone}, nil
 	}
@@ -58,7 +60,8 @@ func (s diskState) withSnapshotOfState() diskState {
 	return s
 }
 
-// replaceLostSnapshot makes I6 hold. It runs before checkStartup. term is the vote store's.
+// replaceLostSnapshot takes a new snapshot if invariant I6 requires one. It runs before checkStartup. term is the
+// current term in the vote store.
 func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term uint64, log *slog.Logger) error {
 	s, _, err := readDiskState(p, p.Log, term)
 	if err != nil {
@@ -77,13 +80,15 @@ func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term 
 	return nil
 }
 
-// appliedSnapshotter is a StateMachine that can be captured at any time, together with its position.
+// appliedSnapshotter is a StateMachine that can take a snapshot at any time, and tell the snapshot's index and term.
 type appliedSnapshotter interface {
 	SnapshotApplied() (snapshot raft.FSMSnapshot, index, term uint64, err error)
 }
 
-// snapshotState takes a snapshot without Raft, which takes none until it has committed an entry since its start. That
-// may never happen: the quorum may depend on a follower that waits for this snapshot. The log isn't truncated.
+// snapshotState takes a snapshot without Raft, and leaves the log as it is. It fails if source is nil.
+//
+// Raft itself takes no snapshot until it has committed an entry since its start. That may never happen, because the
+// quorum may depend on a follower that waits for this very snapshot.
 func snapshotState(
 	source appliedSnapshotter, store raft.SnapshotStore, configuration func(index uint64) (configurationSpan, error),
 ) error {

@@ -73,7 +73,8 @@ func TestALostSnapshotWithoutARecord(t *testing.T) {
 	n := c.start("n1", 0)
 	lose := func(members int) {
 		waitFor(t, "the addresses are recorded", func() bool { return len(n.sm.Members()) == members })
-		// After sending a snapshot, a leader holds the log, and so the entry with the members. A restart ends that.
+		// After it has sent a snapshot, a leader holds its log, including the configuration entry. A restart ends the
+		// hold.
 		c.stop("n2")
 		c.stop("n1")
 		c.start("n1", 0)
@@ -108,7 +109,8 @@ func TestAnIdleLeaderReplacesALostSnapshotForANewNode(t *testing.T) {
 	c.start("n2", 0, "n1").waitTitle(t, "x")
 }
 
-// Nothing is committed until the follower has the snapshot, and until then Raft takes none.
+// Nothing is committed until the follower has received a snapshot, but Raft takes no snapshot until something is
+// committed.
 func TestALostSnapshotIsReplacedWithoutAQuorum(t *testing.T) {
 	c := newShortLogCluster(t)
 	c.three()

@@ -34,7 +34,7 @@ type machineState struct {
 	Replaces    []string
 	Clock       int64
 	TickTerm    uint64
-	FirstLevel  uint32 // at the first tick
+	FirstLevel  uint32 // the format level at the first tick
 	Level       uint32
 	Members     map[string]*command.Member
 	Docs        map[string]uint64 // to the index of the last change

@@ -273,7 +273,8 @@ func (m *membership) onAnnounce(ctx context.Context, req *announceRequest) (*ann
 	}
 	id, addr := m.replica.otherLeader()
 	if s, known := m.replica.server(id); known && id == req.Member.ID && req.Fresh {
-		// Either the leader has just lost its data, or it still runs and the new node must be told so.
+		// An empty node asks to join with the leader's id. Either it is the leader, which has just lost its data, or
+		// the leader still runs, and the new node must be told that the id is in use.
 		err := m.roster.mayReplace(ctx, s, req.Member.RaftAddr, true)
 		if _, inUse := errors.AsType[*contract.MembershipError](err); inUse {
 			return nil, err

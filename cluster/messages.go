@@ -100,7 +100,7 @@ type progressResponse struct {
 
 	// roundTrip is how long the caller has waited for this response.
 	roundTrip time.Duration
-	// keepsUp is the caller's verdict of replica.keepsUp.
+	// keepsUp is the result of replica.keepsUp for the node. The caller sets it.
 	keepsUp bool
 }
 
@@ -109,8 +109,8 @@ func (p progressResponse) canLead() bool {
 	return p.keepsUp && !p.DiskLow && !p.DiskFull && !p.Diverged
 }
 
-// leadsBetter reports whether the node would be the better leader: its disk has space, the other node is slow or
-// far, or it has applied more.
+// leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins. Next, a
+// node that keeps up wins if its round trip and sync together are much faster. Otherwise the higher applied index wins.
 func (p progressResponse) leadsBetter(other progressResponse) bool {
 	if p.DiskLow != other.DiskLow {
 		return other.DiskLow

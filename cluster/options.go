@@ -41,8 +41,8 @@ type Options struct {
 	// TickInterval is how often the leader moves the replicated clock, and all nodes record the
 	// hash of their state. They compare the hashes twice as often. Default 10 s.
 	TickInterval time.Duration
-	// LogWriteLimit is how long one write to the log may take. Then the process ends itself,
-	// because a leader with a hung disk must be replaced. A node without other voters waits on. Default 10 s.
+	// LogWriteLimit is how long one write to the log may take before the process exits, so that a leader with a hung
+	// disk is replaced. A node without other voters keeps waiting instead. Default 10 s.
 	LogWriteLimit time.Duration
 	// PromoteAfter is how long a new node must have kept up to get a vote. Default 3 s.
 	PromoteAfter time.Duration
@@ -53,8 +53,8 @@ type Options struct {
 	// TrailingBytes is how much log is kept after a snapshot, so that a follower that was down for
 	// a short time doesn't need a snapshot. Default 64 MiB.
 	TrailingBytes uint64
-	// HoldForMembers keeps more than that while a member is behind or silent. HoldForArchiver does so for the entries
-	// that are not archived yet. Package loghold has the limits.
+	// HoldForMembers keeps more log than TrailingBytes while a member lags or doesn't respond. HoldForArchiver also
+	// keeps the entries that are not archived yet. Package loghold limits how much is kept.
 	HoldForMembers, HoldForArchiver bool
 
 	tuning tuning
@@ -96,8 +96,8 @@ func DefaultOptions() Options {
 	}
 }
 
-// StateMachine is the replicated state (package fsm). A lost snapshot is replaced at the start only if it also has
-// the method SnapshotApplied of fsm.FSM.
+// StateMachine is the replicated state (package fsm). An implementation may also have the method SnapshotApplied of
+// fsm.FSM. Without that method, a node can't replace a lost snapshot when it starts.
 type StateMachine interface {
 	raft.BatchingFSM
 	// Applied is the position of the last entry that reads can see. Raft's own applied index also
@@ -146,7 +146,7 @@ type Parts struct {
 
 	// Pressure says how close the storage is to slowing writes down, which it does at 1.
 	Pressure func() (pressure float64, detail string)
-	// LogDiskFree returns the free and total bytes of the log's disk. nil: it is the data disk.
+	// LogDiskFree returns the free and total bytes of the log's disk. It is nil if the log is on the data disk.
 	LogDiskFree func() (free, total uint64, err error)
 	// Unflushed returns how many bytes the state machine must still write to disk.
 	Unflushed func() uint64

@@ -299,7 +299,8 @@ func (p *proposals) close() {
 
 var errDiskHangs = fmt.Errorf("%w: the disk of this node hangs, and another node takes over", contract.ErrNoLeader)
 
-// suspend sends all writers away to the next leader, because Raft can't answer them while the disk hangs.
+// suspend fails all pending proposals, so that their clients retry at the next leader. Raft can't answer them while the
+// disk hangs.
 func (p *proposals) suspend() {
 	p.suspended.Store(true)
 	p.settle(nil, &contract.OutcomeUnknownError{Cause: errors.New("cluster: the disk of the leader hangs")})
@@ -404,7 +405,7 @@ func (p *proposals) settle(results []*command.Result, err error) {
 		case len(results) == len(batch):
 			pr.result = results[i]
 		default:
-			// The entry is committed, but this node is stopping and has left it to its next start.
+			// The entry is committed, but this node is stopping, and will only apply it after its next start.
 			pr.err = &contract.OutcomeUnknownError{
 				Cause: fmt.Errorf("cluster: the state machine gave %d results for %d commands",
 					len(results), len(batch)),

@@ -54,7 +54,8 @@ type reads struct {
 	port    *leaderPort
 	wake    chan struct{}
 	catchUp catchUp
-	// caughtUp is set when catchUp is first done, and stays set: session reads go on without a leader.
+	// caughtUp is set when this node first catches up. Unlike catchUp, it is never reset, so that session reads keep
+	// working without a leader.
 	caughtUp atomic.Bool
 	// boundedAt is the time of the last bounded read, or nil.
 	boundedAt atomic.Pointer[time.Time]
@@ -80,7 +81,8 @@ func (g *Group) newReads() *reads {
 		},
 		port: &leaderPort{tuning: g.o.tuning, roster: g.roster, log: g.log},
 		wake: make(chan struct{}, 1),
-		// Longer than it takes leaderPort to report a closed port, which is the better explanation.
+		// maxSilence is longer than leaderPort takes to report an unreachable leader. So Ready gives that more helpful
+		// reason, instead of saying that the node is catching up.
 		catchUp: catchUp{maxSilence: unreachableAfter + maxIdlePoll + g.o.HeartbeatTimeout},
 	}
 }
@@ -156,7 +158,7 @@ func (g *reads) enter(readers int) (*round, error) {
 // installBegins makes this node unready until it has caught up after the install of a snapshot.
 func (g *reads) installBegins() {
 	g.catchUp.restart()
-	_, _ = g.enter(0) // the next poll may be far off
+	_, _ = g.enter(0) // request a read round now, because the next periodic one may be far off
 }
 
 // askCommitIfWatched implements inbox.askCommit.
@@ -182,8 +184,9 @@ func (g *reads) join(ctx context.Context) (*round, error) {
 	}
 }
 
-// ask runs one round. The result of a round that took too long is ignored: the process was probably
-// paused. A round that has to connect to a far leader may still finish, so that the next one finds the connection open.
+// ask runs one read round. A round that takes longer than the heartbeat timeout fails, because the process was probably
+// paused. A round that has to connect to a distant leader gets extra time all the same, so that the next round finds
+// the connection open.
 func (g *reads) ask(ctx context.Context, r *round) {
 	limit := g.o.HeartbeatTimeout
 	ctx, cancel := poll.WithTimeout(ctx, limit)
@@ -286,7 +289,8 @@ func (g *reads) onReadIndex(ctx context.Context, _ *empty) (*readIndexResponse, 
 // the middle: the oldest is applied first, and the newest is the freshest.
 func (g *reads) record(r *round) {
 	g.catchUp.roundAnswered(r)
-	// Only a round after an install covers all that was written during it.
+	// A round during a snapshot install doesn't prove that the node has caught up, because the leader goes on
+	// committing entries until the install ends.
 	if g.replica.installing(g.state) != nil {
 		g.catchUp.restart()
 	}
@@ -418,7 +422,7 @@ func (g *reads) retry(ctx context.Context, cause error) error {
 // bounded returns when this node's state is at most that old.
 func (g *reads) bounded(ctx context.Context, staleness time.Duration) (contract.ReadStamp, error) {
 	if at := g.boundedAt.Swap(new(time.Now())); at == nil || time.Since(*at) >= boundedMemory {
-		_, _ = g.enter(0) // the next poll may be far off
+		_, _ = g.enter(0) // request a read round now, because the next periodic one may be far off
 	}
 	for {
 		if err := g.mayAsk(); err != nil {

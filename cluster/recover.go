@@ -292,7 +292,7 @@ func takeSnapshot(p Parts, c raft.Configuration) error {
 	return persistSnapshot(taken, p.Snapshots, configurationSpan{From: 1, To: index, Configuration: c}, term)
 }
 
-// persistSnapshot stores a snapshot of the state at the end of a span.
+// persistSnapshot stores a snapshot with the index span.To and with the span's configuration.
 func persistSnapshot(taken raft.FSMSnapshot, store raft.SnapshotStore, span configurationSpan, term uint64) error {
 	_, trans := raft.NewInmemTransport("") // some snapshot stores need one to encode addresses
 	defer trans.Close()

@@ -158,12 +158,13 @@ func (r *roster) currentAddress(id, configured string) string {
 	return configured
 }
 
-// isOutdated reports whether this node follows a leader, but still has a configuration from before it joined or moved.
-// A snapshot or the log may have addresses that the members left long ago. If their directories were copied, the
-// originals may run there, with the same ids and the same cluster id.
+// isOutdated reports whether this node follows a leader, but still has a Raft configuration from before it joined or
+// moved. Such a configuration may have addresses that the members left long ago. Dialling them is unsafe: if the
+// members were moved by copying their directories, the original nodes may still run there, with the same node ids and
+// cluster id.
 func (r *roster) isOutdated() bool {
 	if leader, _ := r.replica.otherLeader(); leader == "" {
-		return false // there is nothing better to go by
+		return false // without a leader to follow, the configuration is the only source of addresses
 	}
 	s, member := r.replica.server(r.self.ID)
 	return !member || s.Address != serverAddress(r.self.ID, r.self.RaftAddr)
@@ -186,7 +187,7 @@ func (r *roster) dialAddress(id, configured string) (string, error) {
 // learnAddress notes that a member has moved. It returns an error while another node may still have
 // the member's id: see mayReplace.
 func (r *roster) learnAddress(ctx context.Context, id, addr string) error {
-	if r.isOutdated() { // the member's last known address can't be asked
+	if r.isOutdated() { // this node can't check whether the member still runs at its old address
 		return errOutdatedAddresses
 	}
 	s, known := r.replica.server(id)
@@ -227,7 +228,8 @@ func (r *roster) call(ctx context.Context, to raft.ServerAddress, route string, 
 func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.ServerID]progressResponse {
 	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	commit := r.replica.commitIndex() // read it first, so that later entries don't count
+	// Read the commit index before asking, so that no member seems to lag because of entries committed meanwhile.
+	commit := r.replica.commitIndex()
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	answers := map[raft.ServerID]progressResponse{}

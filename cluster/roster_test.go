@@ -66,8 +66,8 @@ func (s watchedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, er
 	return s.SnapshotStore.Open(id)
 }
 
-// The leader's snapshot is from before it moved. The joining node's disk fills up while it installs that,
-// so it gets no later entries.
+// The leader's snapshot has the leader's old address. The joining node's disk fills up while it installs the snapshot,
+// so it doesn't get the later entry with the new address.
 func TestAJoiningNodeIgnoresTheAddressesInASnapshot(t *testing.T) {
 	var free atomic.Uint64
 	free.Store(plenty)

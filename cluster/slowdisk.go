@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// A node is much slower than another one if it takes more than slowLatency, and slowFactor times as long.
+	// A node is much slower than another if its latency exceeds both slowLatency and slowFactor times the other's.
 	slowLatency = 100 * time.Millisecond
 	slowFactor  = 8
-	// syncSampleTime is how long the writes must have waited in all before a disk counts as slow, so that a short stall
-	// moves no leadership. A single write that has waited so long hangs.
+	// A disk is judged by its latest syncs, which must add up to syncSampleTime, so that a short stall causes no
+	// leadership transfer. A single write that has waited for syncSampleTime counts as hanging.
 	syncSampleTime = 3 * time.Second
-	// keptSyncs is enough to fill syncSampleTime with slow syncs.
+	// keptSyncs is how many sync times a node keeps: enough for slow syncs to add up to syncSampleTime.
 	keptSyncs = int(syncSampleTime / slowLatency)
 )
 
@@ -26,7 +26,8 @@ func isMuchSlower(this, other time.Duration) bool { return this > max(slowLatenc
 // syncTimes says how long a node's last appends to its log took, each with its sync. The newest is first.
 type syncTimes []time.Duration
 
-// sample returns the newest times that add up to syncSampleTime, and whether there are that many.
+// sample returns the newest times that add up to syncSampleTime. If all times together are less, it returns them all,
+// and complete is false.
 func (s syncTimes) sample() (newest syncTimes, complete bool) {
 	var sum time.Duration
 	for i, took := range s {
@@ -38,8 +39,8 @@ func (s syncTimes) sample() (newest syncTimes, complete bool) {
 	return s, false
 }
 
-// typical returns the median of the sample, or 0 if nothing was measured. If the newest sync was faster, it counts
-// instead, because an idle node would take minutes to show that its disk has recovered.
+// typical returns the median of the sample or the newest time, whichever is lower, or 0 if nothing was measured. An
+// idle node rarely syncs, so its median alone would take minutes to show that the disk has recovered.
 func (s syncTimes) typical() time.Duration {
 	if len(s) == 0 {
 		return 0
@@ -49,9 +50,10 @@ func (s syncTimes) typical() time.Duration {
 	return min(s[0], sorted[(len(sorted)-1)/2])
 }
 
-// isMuchSlowerThan compares a leader's disk with a follower's. Both write the same entries, so it takes equally many
-// syncs of each: large entries, or a stall that all disks share, then slow down both sides. An outlier never favors a
-// transfer, because the leader is judged by its median and the follower by its mean.
+// isMuchSlowerThan reports whether a leader's disk, with the times s, is much slower than a follower's. It compares the
+// same number of recent syncs from each. Both nodes write the same entries, so large entries or a stall of all disks
+// affect both sides alike. One slow outlier never favors a transfer, because the leader is judged by its median and the
+// follower by its mean.
 func (s syncTimes) isMuchSlowerThan(follower syncTimes) bool {
 	sample, complete := s.sample()
 	if !complete || len(follower) == 0 { // nodes of older releases report no times
@@ -70,7 +72,7 @@ type timedStore struct {
 	raftlog.Store
 
 	mu    sync.Mutex // guards the fields below
-	began time.Time  // of the append in progress; zero if there is none
+	began time.Time  // when the append in progress began; zero if there is none
 	times syncTimes
 }
 
@@ -106,7 +108,8 @@ func (t *timedStore) waiting() time.Duration {
 
 func (t *timedStore) hangs() bool { return t.waiting() >= syncSampleTime }
 
-// recent returns the last times. They include the append in progress once it has taken longer than the one before.
+// recent returns the durations of the latest appends. It includes the append in progress once that has taken longer
+// than the previous append.
 func (t *timedStore) recent() syncTimes {
 	t.mu.Lock()
 	times := slices.Clone(t.times)
@@ -117,9 +120,9 @@ func (t *timedStore) recent() syncTimes {
 	return times
 }
 
-// keepWaitingForDisk implements raftlog.Options.KeepWaiting. A node exits for a hung disk so that the other voters go
-// on without it. If there are none, it would only stop serving reads too. A node whose Raft is still starting knows
-// of none, and holds nobody up either.
+// keepWaitingForDisk implements raftlog.Options.KeepWaiting. Usually a node with a hung disk exits, so that the other
+// voters go on without it. A node without other voters keeps waiting, because exiting would only stop its reads too. So
+// does a node whose Raft is still starting: it knows no other voters yet, and blocks none.
 func (g *Group) keepWaitingForDisk(operation string) bool {
 	if len(g.replica.otherVoters()) > 0 || g.fencing.closing.Load() {
 		return false

@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// syncsOf returns the times of a fast disk whose newest syncs took so many milliseconds.
+// syncsOf returns sync times in which the newest count syncs took ms milliseconds each, and all earlier ones were fast.
 func syncsOf(count int, ms time.Duration) syncTimes {
 	fast := slices.Repeat(syncTimes{2 * time.Millisecond}, keptSyncs-count)
 	return append(slices.Repeat(syncTimes{ms * time.Millisecond}, count), fast...)

@@ -23,12 +23,13 @@ import (
 // checkLogEvery is how often the size of the log is checked while entries are applied.
 const checkLogEvery = 250 * time.Millisecond
 
-// On a small disk, a snapshot is due once the log since the last one is a part in spareParts of the disk's spare bytes.
-// Those entries take space in RocksDB's log and in the memtables too, so they have then used about half of the room.
-// It is never due before a part in earliestParts of the usual size, because each snapshot flushes the memtables.
+// On a small disk, a snapshot is due early: when the log since the last snapshot reaches 1/spareParts of the disk's
+// spare bytes. Those entries also take space in RocksDB's log and in the memtables, so by then they have used about
+// half of the room. But the log must have grown by at least 1/earliestParts of Options.SnapshotBytes, because each
+// snapshot flushes the memtables.
 const spareParts, earliestParts = 4, 16
 
-// leastTrailingBytes is the size to which a small disk can shorten the trailing log.
+// leastTrailingBytes is the floor when trailingBytes reduces the log that is kept after a snapshot on a small disk.
 const leastTrailingBytes = 4 << 20
 
 // installLimit is how often the same snapshot may be installed over a conflicting log.
@@ -52,7 +53,8 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	hold     *loghold.Hold
-	// trailingGivesWay is false if the operator has said how much is kept for members.
+	// trailingGivesWay allows keeping less log than trailing on a small disk. It is false if the operator has set the
+	// size explicitly.
 	trailingGivesWay bool
 	// staleBytes is Parts.StaleBytes.
 	staleBytes func(snapshotID string) uint64
@@ -77,15 +79,17 @@ func (s *snapshots) run(ctx context.Context) {
 		switch {
 		case err == nil:
 			s.logger.Info("snapshot taken", "index", index, "log_bytes", s.log.Bytes())
-			s.replica.waitForEntry(ctx, applied) // after a start, Raft takes none until it has delivered an entry
+			// Don't try again before the next entry. After a start, Raft takes no new snapshot until it has delivered
+			// an entry.
+			s.replica.waitForEntry(ctx, applied)
 		case ctx.Err() == nil:
 			s.logger.Warn("snapshot failed; it will be tried again", "error", err)
 		}
 	}
 }
 
-// isDue reports whether the log has grown enough for a snapshot. Only a snapshot lets the hold drop entries, so it must
-// come before the disk is low.
+// isDue reports whether the log has grown enough for a snapshot. The log can only be truncated after a snapshot, so on
+// a small disk the snapshot is due before space runs low.
 func (s *snapshots) isDue() bool {
 	earliest := s.limit / earliestParts
 	if s.log.Bytes() < earliest { // cheaper than reading the store
@@ -122,20 +126,20 @@ func (s *snapshots) take(ctx context.Context) (index uint64, err error) {
 	return s.index(), err
 }
 
-// truncateHeld removes held entries as their readers advance, until the context ends. That includes those from before
-// the start.
+// truncateHeld removes held entries as their readers advance, until the context ends. It includes the entries that were
+// already held before this node restarted.
 func (s *snapshots) truncateHeld(ctx context.Context) {
 	last, _ := s.log.LastIndex() // an error of the log ends the process
 	s.hold.Allow(min(s.index(), last-min(last, s.trailingEntries())))
 	s.hold.Run(ctx)
 }
 
-// trailingEntries returns how many entries are kept after a snapshot. The library wants a number of
-// entries. With 0, every follower would need the snapshot.
+// trailingEntries converts trailingBytes to a number of entries, which the Raft library needs. The result is at least
+// 1, because with 0, every follower would need the snapshot.
 //
-// The library counts back from the end of the log as it is after the snapshot. So a log that is shorter than the limit,
-// as after a purge, gets room for more entries of its average size. Otherwise each entry that arrives during the
-// snapshot would push out one at the beginning, which a follower may still need.
+// The library counts back from the end of the log once the snapshot is complete. So if the log is shorter than
+// trailingBytes, as after a purge, the result includes the further entries of average size that would fit. Otherwise
+// each entry that arrives during the snapshot would push out an old entry, which a follower may still need.
 func (s *snapshots) trailingEntries() uint64 {
 	trailing := s.trailingBytes()
 	entries := s.log.EntriesIn(trailing)
@@ -145,8 +149,8 @@ func (s *snapshots) trailingEntries() uint64 {
 	return max(1, entries)
 }
 
-// trailingBytes returns how much log is kept after a snapshot even if no reader needs it. On a small disk the default
-// gives way to writes, like the hold. A little always stays, for followers that are only a moment behind.
+// trailingBytes returns how much log is kept after a snapshot even if no reader needs it. On a small disk, the default
+// size is reduced to leave room for writes. A little always stays, for followers that are only a moment behind.
 func (s *snapshots) trailingBytes() uint64 {
 	if !s.trailingGivesWay {
 		return s.trailing
@@ -164,8 +168,8 @@ func (s *snapshots) index() uint64 {
 	return newest.Index
 }
 
-// supersedesLog returns the index of the newest snapshot, and whether the log doesn't lead up to it. That is so after
-// an install, when the log ends earlier or has entries that were never committed.
+// supersedesLog returns the index of the newest snapshot, and whether that snapshot has made the log useless. That
+// happens after an install, if the log ends before the snapshot's index or has a conflicting, uncommitted entry there.
 func (s *snapshots) supersedesLog() (index uint64, superseded bool) {
 	newest, err := newestSnapshot(s.store)
 	if err != nil || newest == nil {
@@ -175,7 +179,7 @@ func (s *snapshots) supersedesLog() (index uint64, superseded bool) {
 	return newest.Index, last < newest.Index || conflicts(s.log, newest)
 }
 
-// conflicts reports whether a log has an entry of another term at a snapshot's index.
+// conflicts reports whether the log has an entry at the snapshot's index whose term differs from the snapshot's.
 func conflicts(log raft.LogStore, snapshot *raft.SnapshotMeta) bool {
 	var entry raft.Log
 	return log.GetLog(snapshot.Index, &entry) == nil && entry.Term != snapshot.Term
@@ -238,8 +242,9 @@ type guardedState struct {
 	window *applyWindow
 	// delivered is the index of the last entry that Raft has delivered since its start.
 	delivered atomic.Uint64
-	// stopped is set before Raft is shut down. From then on, Raft drops batches at random and delivers later ones
-	// (raft.go, processLogs). Applying those would skip entries for good, so all are left to the next start.
+	// stopped is set before Raft is shut down. During its shutdown, Raft may drop a batch and still deliver later ones
+	// (raft.go, processLogs). Applying a later batch would skip the dropped entries for good. So once stopped is set,
+	// all batches are discarded, and the node applies them after its next start.
 	stopped atomic.Bool
 
 	mu       sync.Mutex // guards the fields below
@@ -259,7 +264,8 @@ func (s *guardedState) ApplyBatch(entries []*raft.Log) []any {
 	return s.StateMachine.ApplyBatch(entries)
 }
 
-// Snapshot fails once entries are discarded, because Raft would give the snapshot the index of the last of them.
+// Snapshot fails once stopped is set. Raft would label the snapshot with the last index that it has delivered, although
+// the state lacks the entries that were discarded.
 func (s *guardedState) Snapshot() (raft.FSMSnapshot, error) {
 	if s.stopped.Load() {
 		return nil, contract.ErrShutdown

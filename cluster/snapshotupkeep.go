@@ -12,14 +12,16 @@ import (
 const (
 	// upkeepInterval is how often a node checks whether it needs a snapshot although its log hasn't grown.
 	upkeepInterval = 5 * time.Second
-	// freeSpaceChecks is how many checks apart the snapshots for a low disk are. One isn't enough, because each keeps
-	// the files that the next compactions replace.
+	// While the disk is low, upkeep takes a snapshot once in freeSpaceChecks checks. A single snapshot isn't enough,
+	// because its hard links keep files on the disk that later compactions replace.
 	freeSpaceChecks = 6
-	// snapshotRoom is the bytes that a snapshot needs beyond the flush, for the files that it can't link.
+	// snapshotRoom is the free space that a snapshot needs for the files that it can't hard-link, in addition to the
+	// space for flushing the memtables.
 	snapshotRoom = 4 << 20
 )
 
-// upkeep takes the snapshots that no write will bring about, until the context ends or Raft stops.
+// upkeep takes a snapshot, even without writes, if the last one is lost, the disk is low, or the last one keeps many
+// replaced files. It runs until the context ends or Raft stops.
 func (s *snapshots) upkeep(ctx context.Context) {
 	var freedAt time.Time
 	for contract.Pause(ctx, s.upkeepInterval) && s.replica.raft.Load().State() != raft.Shutdown {
@@ -31,7 +33,7 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			// A snapshot flushes the memtables, which frees RocksDB's log. It also truncates the Raft log, and
 			// releases the files that only the old snapshot links.
 			reason = "the data disk is low"
-		case s.isStale(): // needs no pause: each such snapshot frees much, which a small disk may need at once
+		case s.isStale(): // not rate-limited: each such snapshot frees much space, which a small disk may need at once
 			reason = "the old snapshot keeps replaced files"
 		default:
 			continue
@@ -50,20 +52,22 @@ func (s *snapshots) upkeep(ctx context.Context) {
 	}
 }
 
-// isStale reports whether the files that only the newest snapshot links take much of the disk's room. Compactions
-// leave them behind, also after the last write.
+// isStale reports whether the newest snapshot wastes much of the disk's spare room, by hard links to files that
+// compactions have replaced. That can happen without new writes, because compactions go on after the last write.
 func (s *snapshots) isStale() bool {
 	newest, err := newestSnapshot(s.store)
 	if err != nil || newest == nil || s.staleBytes == nil {
 		return false
 	}
 	much := max(s.gate.Spare()/spareParts, snapshotRoom)
-	return newest.Size >= much && int64(s.staleBytes(newest.ID)) >= much // the size first, because it reads no files
+	// Check the total size first, because staleBytes has to look at the files.
+	return newest.Size >= much && int64(s.staleBytes(newest.ID)) >= much
 }
 
-// isLost reports whether invariant I6 is violated.
+// isLost reports whether the snapshot that covers the entries before the log is missing, which violates invariant I6.
 func (s *snapshots) isLost() bool {
-	// The snapshot is read last, because it is stored before the state or the log change.
+	// Look for the snapshot last. A snapshot is stored before it changes the state or the log, so in this order a
+	// concurrent snapshot can't look like a loss.
 	needed, _ := s.replica.state.Applied()
 	first, err := s.log.FirstIndex()
 	if first > 0 {
@@ -76,11 +80,13 @@ func (s *snapshots) isLost() bool {
 	return err == nil && (newest == nil || newest.Index < needed)
 }
 
-// renew is like take, but also replaces the snapshot if Raft has not delivered the state's entries since its start.
+// renew takes a snapshot, usually through Raft, like take. After a restart, Raft can't take a current snapshot until it
+// has delivered the entries that the state already has. During that time, renew takes the snapshot without Raft.
 func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
 	applied, _ := s.replica.state.Applied()
 	delivered := s.delivered.Load() >= applied
-	// A snapshot may be ahead of the state by no-ops, or during an install. An older one can't replace it.
+	// The newest snapshot may be ahead of the state, after no-op entries or during an install. A snapshot of the state
+	// would then be older, and couldn't replace it.
 	if delivered || s.source == nil || applied < s.index() {
 		return s.take(ctx)
 	}
@@ -103,7 +109,8 @@ func (s *snapshots) takeWithoutRaft() (index uint64, err error) {
 // is missing.
 func (g *Group) truncateIfDiskLow() error {
 	disk := g.host.o.Admission
-	if disk.DiskFree == nil || g.parts.LogDiskFree != nil { // a log on another disk frees nothing
+	// If the log is on another disk, truncating it frees nothing on the data disk.
+	if disk.DiskFree == nil || g.parts.LogDiskFree != nil {
 		return nil
 	}
 	left, total, err := disk.DiskFree() // the gate may have no reading yet

@@ -12,7 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// A node that refuses writes never fills its memtables or its log, so it must free their space without that.
+// A node that refuses writes never reaches the sizes that trigger a flush or a snapshot. It must free the space of its
+// memtables and its log all the same.
 func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
 	const mark = 1 << 30
 	for name, left := range map[string]uint64{"low": mark / 2, "full": mark / 8, "too low for a write": mark + 1} {

@@ -46,7 +46,9 @@ func (g *Group) Leader() contract.LeaderInfo {
 		return contract.LeaderInfo{}
 	}
 	info := g.roster.leader()
-	if info.Self && g.proposals.suspended.Load() { // its Raft may be stuck, and then doesn't hear of the successor
+	// A leader whose disk hangs has told another voter to take over. Its own Raft may be stuck and never learn of the
+	// successor, so report no leader.
+	if info.Self && g.proposals.suspended.Load() {
 		return contract.LeaderInfo{Term: info.Term}
 	}
 	return info
@@ -73,7 +75,7 @@ func (g *Group) Ready() error {
 		return err
 	}
 	unreachable := g.reads.port.failingFor(g.o.tuning.unreachableAfter)
-	// A node that was ready and then lost the leader's port reports ErrLeaderUnreachable instead.
+	// A node that had caught up, and then can't connect to the leader, reports ErrLeaderUnreachable rather than lag.
 	behind := !g.reads.caughtUp.Load() || !g.reads.catchUp.isDone() && unreachable == nil
 	switch {
 	case state.ClusterID() == "" && g.identity.record().Bootstrapping:
@@ -354,5 +356,6 @@ func (c stateCheck) StandBack(ctx context.Context) {
 	g.leadership.transferLeadership(ctx)
 }
 
-// NeedsSpace reports whether this node's disk is low, or was too low for a write after a point in time.
+// NeedsSpace reports whether this node's disk is low now, or a write was refused for lack of space since the given
+// time.
 func (g *Group) NeedsSpace(since time.Time) bool { return g.gate.NeedsSpace(since) }

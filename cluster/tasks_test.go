@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A stopped Raft accepts a transfer at random, and never completes it. That happens when a replaced leader is closed.
+// A Raft that has been shut down sometimes still accepts a leadership transfer, and never completes it. That happens
+// when a replaced leader is closed.
 func TestAWaitForAStoppedRaftEndsWithItsContext(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)

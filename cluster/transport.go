@@ -47,7 +47,7 @@ type transportOptions struct {
 	OutOfSpace func() bool
 	// Durable returns an index, or the last entry before it that is durable here.
 	Durable func(index uint64) uint64
-	// Entry returns an entry of the log with which this node leads a term, or nil.
+	// Entry returns the log entry at an index. It returns nil if there is none, or this node's term as leader is over.
 	Entry    func(term, index uint64) *raft.Log
 	Contacts *contacts
 	Logger   *slog.Logger // for the library
@@ -76,7 +76,7 @@ type transport struct {
 	stopWaiting context.CancelFunc
 	// installing has the nodes to which a snapshot is being sent.
 	installing sync.Map
-	// probing has the nodes that haven't accepted their last request with entries.
+	// probing has the nodes that didn't accept the last entries sent to them. resize doesn't enlarge their requests.
 	probing sync.Map
 }
 
@@ -144,8 +144,9 @@ func (t *transport) AppendEntries(
 	return err
 }
 
-// resize cuts or fills a request to maxAppendBytes. Raft takes the follower's new position from the request after it
-// was sent, so it goes on after the last entry here.
+// resize removes entries from a request, or adds further ones from the log, so that it has up to maxAppendBytes. That
+// is safe because Raft reads the follower's new position from the request after sending it, and so continues after the
+// last entry that was really sent.
 func (t *transport) resize(id raft.ServerID, a *raft.AppendEntriesRequest) {
 	var bytes uint64
 	for i, entry := range a.Entries {
@@ -202,8 +203,9 @@ func isHeartbeat(a *raft.AppendEntriesRequest) bool {
 		a.LeaderCommitIndex == 0
 }
 
-// answers reports whether a node accepts a connection. The timeout, 2 s by default, allows for the three round trips of
-// a far node with TLS. A longer one would sit out TCP's growing pauses after a lost SYN.
+// answers reports whether a node accepts a connection. The timeout, 2 s by default, allows for the three round trips to
+// a distant node with TLS. A longer timeout would only wait through TCP's backoff after a lost SYN, when a new attempt
+// is quicker.
 func (t *transport) answers(target raft.ServerAddress) bool {
 	c, err := t.streams.Dial(target, t.o.Timeout*2/3)
 	if err != nil {

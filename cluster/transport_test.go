@@ -198,8 +198,8 @@ func TestACommitNoticeIsNotRepeatedAtOnce(t *testing.T) {
 	}
 }
 
-// This also holds the library to taking a follower's position from the request as it was sent. Otherwise it would skip
-// the entries that were cut off, or send the added ones again.
+// This test also checks that the Raft library takes a follower's position from the resized request. If it didn't, it
+// would skip the entries that resize has removed, or send the added ones again.
 func TestAFollowerThatIsBehindGetsRequestsBoundedByBytes(t *testing.T) {
 	c := newTestCluster(t)
 	var appends, largest atomic.Uint64
@@ -243,7 +243,7 @@ func TestAFormerLeaderAddsNoEntriesToARequest(t *testing.T) {
 	}
 }
 
-// farStreams fail unless a connection may take three round trips of 300 ms.
+// farStreams simulates a distant node: a dial fails unless its timeout allows for three round trips of 300 ms.
 type farStreams struct{ raft.StreamLayer }
 
 func (s farStreams) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {

@@ -110,20 +110,22 @@ func (g *Gate) lowFor(size int64) bool {
 	return g.disk.Low || g.disk.Mark > 0 && g.aboveMark() < writeFactor*size
 }
 
-// aboveMark returns how many bytes are left above the mark once the admitted writes are on the disk.
+// aboveMark returns by how many bytes the free space will exceed the mark, below which writes are refused, once the
+// admitted writes are on the disk.
 func (g *Gate) aboveMark() int64 {
 	d := &g.disk
 	return int64(d.Left) - int64(d.Mark) - writeFactor*(g.bytes+d.taken)
 }
 
-// Spare reads the disk, and returns how many more bytes it can take before a leader hands over, which is shortly before
-// it refuses writes. That is negative beyond that point, and huge if the disk isn't checked.
+// Spare measures the free space, and returns how many more bytes can be written before the disk counts as low. A leader
+// hands over at that point, shortly before it would refuse writes. The result is negative if the disk is already past
+// that point, and huge if the disk isn't checked.
 func (g *Gate) Spare() int64 {
 	g.pollDisk(0) // the caller may just have freed space
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.disk.Mark == 0 {
-		return math.MaxInt64 / 2 // callers add to it
+		return math.MaxInt64 / 2 // leaves room, so that callers can add to it without overflow
 	}
 	return g.aboveMark() - int64((lowEnds-1)*float64(g.disk.Mark))
 }
@@ -158,7 +160,7 @@ func (g *Gate) Disk() Disk {
 	return g.disk
 }
 
-// NeedsSpace reports whether the disk is low, or was too low for a write after a point in time.
+// NeedsSpace reports whether the disk is low now, or a write was refused for lack of space since the given time.
 func (g *Gate) NeedsSpace(since time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -16,7 +16,7 @@ func must(tb testing.TB, err error) {
 	}
 }
 
-// gateInputs has what a gate reads.
+// gateInputs holds the measurements that a test feeds to a gate.
 type gateInputs struct {
 	pressure    float64
 	low         bool

@@ -126,7 +126,8 @@ func (f *Files) renewal() string {
 	if f.prepared() {
 		return renew
 	}
-	// The files of a prepared cluster may have been copied without their settings.
+	// The advice mentions snipdb prepare anyway: its certificates may have been copied here without the YAML file by
+	// which prepared recognizes them.
 	return fmt.Sprintf("make a certificate with: snipdb cert %s --certs-dir %s --ca-key FILE. In a prepared cluster, %s",
 		f.create, f.dir, renew)
 }

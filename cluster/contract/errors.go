@@ -42,8 +42,8 @@ var (
 	ErrDiverged = notApplied("this node's state differs from the cluster's")
 )
 
-// ErrOtherModel means that stored vectors are of another model than the one that embeds a search's text. An error that
-// wraps it is written for clients.
+// ErrOtherModel means that the stored vectors were made by a different model than the one that embeds a search's text.
+// An error that wraps ErrOtherModel is meant to be shown to clients.
 var ErrOtherModel = errors.New("the query can't be compared with the stored vectors")
 
 func notApplied(text string) error { return &NotAppliedError{Cause: errors.New(text)} }

@@ -300,8 +300,8 @@ func (k *batcher) read(ctx context.Context, l *lane, w *pending, b *batch) error
 	return nil
 }
 
-// fill gives the spare room in a batch to any other owners in its collection and lane. Otherwise many owners with one
-// text each would cost as many calls.
+// fill tops up a batch with other owners' texts from the same collection and lane. Otherwise 100 owners with one text
+// each would cost 100 calls of the model.
 func (k *batcher) fill(ctx context.Context, l *lane, b *batch) error {
 	for _, w := range l.byCursor[b.group.cursor] {
 		if len(b.texts) == k.Batch {

@@ -13,39 +13,44 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file takes a change of a collection's model from its beginning to its end. DESIGN.md has the states and
-// invariants. The vectors of both generations are made like any others.
+// This file changes a collection's model. The old model's vectors, the serving generation, answer searches while the
+// new model's vectors, the waiting generation, are made. The usual scan and batches make the vectors of both. When the
+// waiting generation is complete, all shards switch to it, and the old generation is retired and removed. DESIGN.md has
+// the states and the invariants.
 
 const (
-	// settleTime is how long the work that is left must have stopped shrinking before the switch no longer waits for a
-	// moment without any: under constant writes there is none.
+	// An attempt to switch usually begins when no text is left to embed. Under constant writes that never happens, so
+	// an attempt may also begin once the backlog has not shrunk for settleTime.
 	settleTime = 2 * time.Second
-	// closableWork is how much work may be left then.
+	// closableWork is the largest backlog with which an attempt to switch begins, as the time to embed it.
 	closableWork = 5 * time.Second
-	// closingTime is how long an attempt to switch lasts. It limits how long a serving vector waits for the new model.
+	// closingTime is how long an attempt to switch lasts. During an attempt, a text gets the old model's vector only
+	// after the new model's vector, so closingTime also limits that delay.
 	closingTime = 10 * time.Second
-	// closingInterval is the time between two attempts, so that most texts are served even if the new model is down.
+	// closingInterval is the least time between the starts of two attempts to switch. Between attempts, texts get the
+	// old model's vector without delay, even if the new model is down.
 	closingInterval = 3 * closingTime
-	// firstStepTimeout is how long the first attempt at a step may take. The shards that have prepared it take no
-	// writes to the collection meanwhile, so it is short. It doubles after each timeout, for a cluster that is slow.
+	// firstStepTimeout is the initial timeout of the transaction that applies a step of the change in all shards. It is
+	// short, because a shard that has prepared the step blocks writes to the collection. The timeout doubles each time
+	// it expires, so that a slow cluster still succeeds.
 	firstStepTimeout = time.Second
-	// The shards' progress is read after pauses between these.
+	// The pause between two reads of the shards' progress doubles from the first of these values up to the second.
 	shortestProgressPause, longestProgressPause = 50 * time.Millisecond, time.Second
 )
 
-// shardedNode is implemented by a Node whose collections can change their model. A cluster without shards has one.
+// shardedNode is a Node that can switch a collection to another model. An unsharded cluster counts as a single shard.
 type shardedNode interface {
 	// IsDefaultShard reports whether the node is in the shard that decides about collections.
 	IsDefaultShard() bool
-	// CollectionInShards returns a collection as each shard has it, beginning with the default shard. It is empty if
-	// that one doesn't.
+	// CollectionInShards returns each shard's record of a collection, beginning with the default shard's. The result is
+	// empty if the default shard doesn't have the collection.
 	CollectionInShards(ctx context.Context, name string) ([]*snippet.Collection, error)
 	// ProposeInAllShards applies a change of a collection in all shards or in none.
 	ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error)
 }
 
-// withWaiting adds the waiting generations to a list of collections, as if they were further ones. A generation gets
-// no vectors while another is being removed (G2).
+// withWaiting appends each waiting generation to a list of collections, as if it were a collection of its own. It skips
+// a collection whose retired generation is still being removed, so that no snippet has three vectors (G2).
 func withWaiting(all []snippet.Collection) []snippet.Collection {
 	for i := range all {
 		if c := &all[i]; c.Changing() && !c.Retiring() {
@@ -55,7 +60,8 @@ func withWaiting(all []snippet.Collection) []snippet.Collection {
 	return all
 }
 
-// superviseChanges runs a goroutine for each generation that waits or is retired, and ends those of the others.
+// superviseChanges keeps one goroutine running for each waiting or retired generation. It cancels the goroutine when
+// its generation has left that state.
 func (t *term) superviseChanges(all []snippet.Collection) {
 	wanted := map[generationTask]bool{}
 	run := func(key generationTask, work func(ctx context.Context)) {
@@ -94,7 +100,7 @@ func (t *term) dropRetired(c *snippet.Collection) {
 	t.dropAll(c, &command.DropVectors{CollectionId: c.ID, Retired: true})
 }
 
-// noteClosing notes in a serving cursor whether a switch is being attempted.
+// noteClosing records in the cursor of a serving generation whether an attempt to switch is in progress.
 func (t *term) noteClosing(cur *scanCursor, c *snippet.Collection) {
 	if c.IsWaiting() {
 		return
@@ -106,9 +112,10 @@ func (t *term) noteClosing(cur *scanCursor, c *snippet.Collection) {
 	cur.closing = c.Next.Closings > 0 && time.Now().Before(cur.closingUntil)
 }
 
-// holdBack moves those texts of a batch to w's retry queue that must get their waiting vector first, because a switch
-// is being attempted. So the work that the switch waits for runs out under constant writes, and no text waits for
-// another shard.
+// holdBack acts only during an attempt to switch. It takes the texts that lack the new model's vector out of a batch
+// for the old model, and puts them in w's retry queue. The switch waits for the texts that have only an old vector, and
+// this way no more of those arise, even under constant writes. A text is held only until it has its new vector, not
+// until the switch, so it never waits for another shard.
 func (k *batcher) holdBack(ctx context.Context, w *pending, b *batch) error {
 	if !w.cursor.closing || len(b.texts) == 0 {
 		return nil
@@ -129,14 +136,16 @@ func (k *batcher) holdBack(ctx context.Context, w *pending, b *batch) error {
 	return nil
 }
 
-// recordRefused stores that texts get no vector of a waiting generation, so that the switch doesn't wait for them.
+// recordRefused records that some texts will get no vector from the new model, so that the switch doesn't wait for
+// them.
 func (t *term) recordRefused(c *snippet.Collection, numbers []uint64) {
 	set := &command.SetVectors{CollectionId: c.ID, Space: c.Space}
 	for _, number := range numbers {
 		set.Vectors = append(set.Vectors, &command.NumberedVector{Number: number})
 	}
 	r, err := t.propose(&command.Mutation{Collection: c.Name, Op: &command.Mutation_SetVectors{SetVectors: set}})
-	// Finding snippets that have moved within large documents is costly, as in store.
+	// A command can exceed its work limit when it has to find snippets that have moved within large documents. Retry
+	// with one snippet for each command, as store does.
 	if err == nil && r.GetOutcome() == command.Outcome_LIMIT_EXCEEDED && len(numbers) > 1 {
 		for one := range slices.Chunk(numbers, 1) {
 			t.recordRefused(c, one)
@@ -144,8 +153,8 @@ func (t *term) recordRefused(c *snippet.Collection, numbers []uint64) {
 	}
 }
 
-// recordBlank is recordRefused for the goroutine that polls, which must not wait for a write. One further goroutine
-// writes all that has gathered for a cursor.
+// recordBlank calls recordRefused for blank texts in the background, because the polling goroutine must not wait for a
+// write. The numbers gather in cur.blank, and at most one goroutine for each cursor writes them.
 func (t *term) recordBlank(cur *scanCursor, c *snippet.Collection, numbers []uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -168,16 +177,17 @@ func (t *term) recordBlank(cur *scanCursor, c *snippet.Collection, numbers []uin
 	})
 }
 
-// switcher watches the shards until a waiting generation serves. It keeps nothing that another leader would need.
+// switcher watches the shards' progress, and switches a collection to its waiting generation when that is complete. A
+// new leader simply starts a new switcher: none of this state has to be handed over.
 type switcher struct {
 	*term
 	name    string
 	waiting snippet.NextGeneration // as it was at the start
 
-	// least is the least work that was ever left, and shrankAt when.
+	// least is the smallest number of texts left to embed so far. shrankAt is when least last fell.
 	least    uint64
 	shrankAt time.Time
-	// done is how many texts the new model has had, and speed how fast that number grows.
+	// done is how many texts the new model has embedded or refused. speed is how fast that number grows.
 	done  uint64
 	speed rate
 	// closedAt is when the last attempt to switch began.
@@ -192,13 +202,14 @@ func (s *switcher) run(ctx context.Context) {
 		err := s.step(ctx)
 		s.note(s.waiting.Space, func(p *progress) { p.switchError = err })
 		pause = min(2*pause, longestProgressPause)
-		if time.Since(s.closedAt) < closingTime { // the attempt to switch must not be missed
+		if time.Since(s.closedAt) < closingTime { // poll often, to switch before the attempt ends
 			pause = shortestProgressPause
 		}
 	}
 }
 
-// step reads the shards once, and proposes what is due. Its error says why there is no switch.
+// step reads the shards' progress once, and proposes the next step of the change if one is due. Progress reports its
+// error as the reason why the switch waits.
 func (s *switcher) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -215,7 +226,8 @@ func (s *switcher) step(ctx context.Context) error {
 	case slices.ContainsFunc(shards, s.lacksChange):
 		return s.proposeStep(ctx, first, command.CopyOfChange(first))
 	}
-	// A shard that has switched already is complete. That happens if the default shard was recovered.
+	// Ignore the shards that have switched already. There can be such shards if a recovery of the default shard has
+	// lost the switch.
 	shards = slices.DeleteFunc(shards, func(c *snippet.Collection) bool { return !c.Changing() })
 	total := *first
 	for _, part := range shards[1:] {
@@ -243,12 +255,14 @@ func (s *switcher) step(ctx context.Context) error {
 	return nil
 }
 
-// lacksChange reports whether a shard has missed the beginning, because it has joined or was recovered since.
+// lacksChange reports whether a shard knows nothing of this change of the model. That happens if the shard has joined
+// or was recovered after the change began.
 func (s *switcher) lacksChange(c *snippet.Collection) bool {
 	return c.Next.Generation != s.waiting.Generation && c.Generation != s.waiting.Generation
 }
 
-// isNearlyComplete notes the progress of all shards, and reports whether only the texts of the last moments are left.
+// isNearlyComplete records the progress of all shards, and reports whether an attempt to switch may begin: either no
+// text is left to embed, or the backlog is small and has stopped shrinking.
 func (s *switcher) isNearlyComplete(total *snippet.Collection) bool {
 	done := total.Next.Embedded + total.Next.Refused
 	if !s.shrankAt.IsZero() && done > s.done {
@@ -264,7 +278,8 @@ func (s *switcher) isNearlyComplete(total *snippet.Collection) bool {
 	return left == 0 || settled && float64(left) <= s.speed.perSecond()*closableWork.Seconds()
 }
 
-// switchOf returns the SWITCH for the shards of a changing collection, unless they have used different models (G6).
+// switchOf returns the SWITCH step for a changing collection. It fails if the shards have made their new vectors with
+// different models (G6).
 func switchOf(shards []*snippet.Collection) (*command.ModelChange, error) {
 	chosen := shards[0].Next
 	for _, c := range shards[1:] {
@@ -304,8 +319,9 @@ func (s *switcher) proposeStep(ctx context.Context, first *snippet.Collection, s
 	return err
 }
 
-// follow ends the change in this shard if it has ended in the default shard. Every step reaches all shards, so only a
-// recovery, which loses the end of a log, causes that.
+// follow runs outside the default shard. If the default shard has switched or cancelled the change, follow does the
+// same in this shard. Usually there is nothing to do, because every step is applied in all shards. They differ only
+// after a recovery, which can lose the end of a shard's log.
 func (s *switcher) follow(ctx context.Context, first *snippet.Collection) error {
 	step := &command.ModelChange{Generation: s.waiting.Generation}
 	switch {

@@ -67,7 +67,8 @@ func TestAServingVectorWaitsForTheNewOneAndNotForTheSwitch(t *testing.T) {
 	})
 }
 
-// The switch ends the goroutine that has proposed it, which may take that for a failure.
+// A successful switch cancels the goroutine that proposed it. That goroutine may record the cancellation as an error,
+// which users must not see.
 func TestNoErrorOfASwitchOutlastsIt(t *testing.T) {
 	e := newEmbedders(&memory{}, nil, slog.New(slog.DiscardHandler), nil)
 	e.progress[2] = &progress{switchError: context.Canceled}

@@ -71,7 +71,7 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 			continue
 		}
 		if c.Embedded == 0 {
-			cur.checked = c.NextSnippet // the vectors that these texts get will be of the composed form
+			cur.checked = c.NextSnippet // nothing to check: new vectors are always made from composed text
 		}
 		t.recordChecked(cur, c)
 		q := t.backlogs[cur.embedder]

@@ -32,4 +32,13 @@
 //   - othershards.go: asks the other shards for their model before a shard stores its first vector.
 //   - unrecorded.go: checks old vectors whose settings weren't recorded.
 //   - foreign.go: compares clients' vectors with the model's.
+//   - drift.go: detects that a model server has new weights under the same name.
+//
+// Changing a collection's model:
+//
+//   - reembed.go: tries the new model, and drops old vectors.
+//   - change.go: switches all shards to the new model once its vectors are complete.
+//   - resume.go: decides whether a repeated request can keep the new vectors made so far.
+//   - standin.go: finds the embedder that has the old model until the switch.
+//   - outage.go: keeps the collection usable while the old model is down.
 package embedder

@@ -8,15 +8,16 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A model server may get other weights under the same name. Only the vectors show that, so this file embeds a few
-// stored texts again.
+// A model server may replace a model's weights and keep its name. Only the vectors reveal such a change, so this file
+// embeds a few stored texts again, and compares the results with the stored vectors.
 
-// comparedTexts is how many are taken from each end of a collection. A call of a model server may cost money.
+// comparedTexts is how many of a collection's oldest texts are compared, and how many of its newest. It is small,
+// because calls of a model server may cost money.
 const comparedTexts = 5
 
-// VectorsDiffer reports whether a collection's embedder no longer makes the vectors that it has stored. It compares
-// both ends of the collection: the oldest vectors differ after a change of the weights, and the newest after that was
-// undone.
+// VectorsDiffer reports whether a collection's embedder now makes different vectors than the stored ones. It checks the
+// oldest vectors, which differ if the weights have changed. It also checks the newest vectors, which differ if the
+// weights were changed and later changed back.
 func (e *Embedders) VectorsDiffer(
 	ctx context.Context, view snippet.Reader, c *snippet.Collection,
 ) (bool, error) {
@@ -47,8 +48,8 @@ type embeddedText struct {
 	vector         snippet.Vector
 }
 
-// sampleVectors returns the shortest among the first texts that the embedder has embedded. They cost least, and no
-// model has truncated them.
+// sampleVectors reads the first few texts, in the given order, whose vectors the embedder has made, and returns the
+// shortest of them. Short texts are the cheapest to embed, and the least likely to have been truncated.
 func sampleVectors(
 	ctx context.Context, view snippet.Reader, c *snippet.Collection, order snippet.Order,
 ) (sample []embeddedText, err error) {

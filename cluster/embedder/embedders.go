@@ -30,7 +30,8 @@ type Node interface {
 	Propose(ctx context.Context, c *command.Command) (*command.Result, error)
 }
 
-// fullNode is a Node with all optional methods. They are optional because Node is released, and can't get more methods.
+// fullNode is a Node together with its optional methods. They can't be added to Node itself, because that would break
+// other programs' implementations of the released interface.
 type fullNode struct {
 	Node
 	Cluster
@@ -57,7 +58,8 @@ type entryWaiter interface {
 	WaitApplied(ctx context.Context, index uint64) error
 }
 
-// nodeDefaults describe a node with one shard at the newest format level. It can't wait for entries, so it is polled.
+// nodeDefaults stands in for missing optional methods. It behaves like a cluster with one shard at the newest format
+// level. Its WaitApplied returns at once, so callers fall back on polling.
 type nodeDefaults struct{}
 
 func (nodeDefaults) FormatLevel() uint32                                                { return math.MaxUint32 }
@@ -86,10 +88,10 @@ type Embedders struct {
 	calls sync.WaitGroup
 
 	mu sync.Mutex
-	// progress maps the space of a collection's vectors to what was done in the current term as leader.
+	// progress has what this leader has embedded in its current term, keyed by Collection.VectorSpace.
 	progress map[uint32]*progress
 
-	// remoteMu guards remoteRecords, which are by the space of a collection's vectors. It may be taken after mu.
+	// remoteMu guards remoteRecords, which is keyed by Collection.VectorSpace. It may be locked while mu is held.
 	remoteMu      sync.Mutex
 	remoteRecords map[uint32]remoteRecord
 }
@@ -197,7 +199,8 @@ func (e *Embedders) CheckModel(name, stored string) error {
 // CheckQueries is CheckModel for the model that embeds the queries of a collection. It returns nil if there is none.
 func (e *Embedders) CheckQueries(ctx context.Context, c *snippet.Collection, stored string) error {
 	c = e.withKnownStandIn(c)
-	e.noteRemoteModel(c, stored) // if the check fails, the search starts over, and may then have a stand-in
+	// If the check below fails, the search starts over. With this record, it may then find a stand-in.
+	e.noteRemoteModel(c, stored)
 	m, err := e.forCollection(ctx, c)
 	if m != nil {
 		err = m.checkModel(stored)
@@ -241,7 +244,7 @@ func (m *model) fits(c *snippet.Collection) error {
 func (m *model) matches(c *snippet.Collection) error {
 	switch {
 	case c.IsWaiting() && c.Embedded == 0:
-		return nil // the first vector decides
+		return nil // a waiting generation accepts any model until it has its first vector
 	case c.Next.OldModelGone && !c.IsWaiting():
 		return errors.New("its model now makes other vectors than the stored ones, which are being replaced")
 	}

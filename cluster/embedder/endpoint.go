@@ -137,7 +137,7 @@ func unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.As(err, &outer) {
 		err = outer.Err // without the URL
 	}
-	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err) // waiting doesn't mend that
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err) // not a transient failure
 	return &callError{text: "it can't be reached: " + err.Error(), unavailable: !untrusted}
 }
 

@@ -7,12 +7,13 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// sameModelCosine leaves room for quantization. Models that share an ancestor stay below it.
+// sameModelCosine is the lowest similarity at which two vectors of one text count as made by the same model. A
+// quantized copy of a model reaches it. Different models don't, even if they were derived from the same base model.
 const sameModelCosine = 0.95
 
-// Similarities embeds texts with a collection's embedder, and returns the cosine of each to the vector that a client
-// has sent for it. The client may or may not have embedded the title and the prefix too, so the higher of both counts.
-// The error is meant to be shown to clients.
+// Similarities embeds texts with a collection's embedder, and returns the cosine between each result and the vector
+// that a client has sent for that text. Each text is embedded with and without its title and prefix, because the client
+// may have done either, and the higher cosine counts. The error is meant to be shown to clients.
 func (e *Embedders) Similarities(
 	ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector,
 ) ([]float64, error) {
@@ -48,7 +49,7 @@ func (e *Embedders) Similarities(
 	return cosines, nil
 }
 
-// Reproduces reports whether a collection's embedder makes these vectors of these texts. See Similarities.
+// Reproduces reports whether a collection's embedder turns the texts into nearly the given vectors. See Similarities.
 func (e *Embedders) Reproduces(
 	ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector,
 ) (bool, error) {
@@ -57,5 +58,6 @@ func (e *Embedders) Reproduces(
 		return false, err
 	}
 	differing := slices.DeleteFunc(cosines, func(cosine float64) bool { return cosine >= sameModelCosine })
-	return 3*len(differing) <= len(texts), nil // one text may have been edited after it was embedded
+	// Up to a third may differ, because a text may have been edited after it was embedded.
+	return 3*len(differing) <= len(texts), nil
 }

@@ -62,7 +62,7 @@ func (g *gate) succeeded() {
 	g.failures = 0
 }
 
-// open ends the present pause.
+// open lets calls through again at once, by ending the circuit breaker's current pause.
 func (g *gate) open() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -38,7 +38,7 @@ type model struct {
 
 	mu    sync.Mutex
 	cache map[string]snippet.Vector // by the text of a search
-	// cacheRevision is the highest revision of a collection that was searched.
+	// cacheRevision is the highest revision among the collections searched with this model: see expireCache.
 	cacheRevision uint64
 }
 
@@ -50,7 +50,7 @@ type calls struct {
 	// Queries have their own circuit breaker, because a server that is busy with a long batch answers them late but is
 	// not down. A single failure trips it, so a query reports one only if the server seems to be down.
 	batches, queries *gate
-	// health sees the outcomes of all calls to a server.
+	// health detects an outage of the model server from the outcomes of all calls.
 	health health
 	// queryQueue is where queries wait for their turn.
 	queryQueue *callqueue.Queue

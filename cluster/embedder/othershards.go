@@ -36,8 +36,9 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	others := &cur.others
 	// If this shard has vectors and their model's name, matches has compared the model with that, which is enough.
 	hasOwnRecord := c.Embedded > 0 && c.Model != ""
-	answerMatters := err == nil || t.needsRemoteRecord(c) // their record may name the model of a stand-in
-	// switchOf compares the waiting generations.
+	// Even if this model doesn't match, the other shards may report a model for which this node has a stand-in.
+	answerMatters := err == nil || t.needsRemoteRecord(c)
+	// A waiting generation needs no check here, because switchOf compares the shards' models before the switch.
 	others.wanted = t.node.isCluster && answerMatters && !hasOwnRecord && !cur.waiting
 	t.progress[c.VectorSpace()].refusal = err
 	if !others.wanted {

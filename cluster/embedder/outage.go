@@ -21,8 +21,8 @@ const (
 	// A failure is lasting once lastingFailures calls have failed one after another, over at least lastingTime.
 	lastingFailures = 3
 	lastingTime     = 4 * time.Second
-	// healthValidity is how long the outcome of a call counts as current. A follower may make no calls for a long
-	// time, so a request that needs an older outcome starts a probe.
+	// healthValidity is how long a successful call proves that the server is up. A follower may make no calls for a
+	// long time, so OldModelOutage starts a probe if the last success is older.
 	healthValidity = 2 * time.Second
 	// probeInterval is the time between the starts of two probes of a failing server.
 	probeInterval = time.Second
@@ -92,7 +92,8 @@ func (h *health) beginProbing() bool {
 	return true
 }
 
-// continueProbing reports whether it is still open if a failure will last, and the server may be called again.
+// continueProbing reports whether another probe is needed: the last call has failed, but the server doesn't count as
+// down yet. It returns false if the server has asked for a pause longer than probeInterval.
 func (h *health) continueProbing() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -106,7 +107,8 @@ func (m *model) recordHealth(ctx context.Context, began time.Time, texts []strin
 	blamesTexts := !isProbe && (isRefused(err) || err == errNoVector)
 	callerLeft := err != nil && ctx.Err() != nil
 	if err == nil && m.health.outage() != nil {
-		m.queries.open() // otherwise searches would stop using words, and then fail at the circuit breaker
+		// The outage is over, so searches no longer fall back on words. The circuit breaker must not reject them.
+		m.queries.open()
 	}
 	if !blamesTexts && !callerLeft {
 		m.health.record(began, err)
@@ -149,12 +151,15 @@ func (e *Embedders) queryDuringChange(
 	ctx context.Context, m *model, c *snippet.Collection, text string,
 ) (snippet.Vector, error) {
 	outage := e.OldModelOutage(c)
-	if outage != nil { // a cached vector would miss the texts that were written during the outage
+	// Drop the cached query vectors, so that all searches use words. A search by vector would miss the texts that were
+	// written during the outage.
+	if outage != nil {
 		m.mu.Lock()
 		clear(m.cache)
 		m.mu.Unlock()
 	}
-	// The call notices a recovery at once. But a server that hangs would delay every search, so only probes call it.
+	// Call the server even during an outage, to notice its recovery at once. The exception is a server that hangs: it
+	// would delay every search, so only probes call it.
 	if !isSlow(outage) {
 		v, err := e.query(ctx, m, text)
 		if err == nil {

@@ -51,7 +51,8 @@ func TestSearchesUseWordsWhileTheOldModelIsDown(t *testing.T) {
 	}
 }
 
-// A follower embeds no snippets, so only its probes tell a waiting write about the old model.
+// A follower embeds no snippets. So a write that waits there for its vectors learns only from probes that the old model
+// is down.
 func TestProbesFindAnOldModelThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &loadingModel{}

@@ -20,8 +20,8 @@ type progress struct {
 	switchError error
 }
 
-// Progress returns what was done for a collection since this node became leader.
-// Other nodes only know how many snippets have no vector. During a change of the model, it is about the new one.
+// Progress returns how far a collection has been embedded since this node became leader. Other nodes only know how many
+// snippets have no vector. During a change of the model, the figures are for the new model.
 func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 	latest := c
 	if c.Changing() {
@@ -52,7 +52,8 @@ func (e *Embedders) progressOf(c *snippet.Collection) *wire.Embedding {
 	if p := e.progress[c.VectorSpace()]; p != nil {
 		out, refusal = p.Embedding, p.refusal
 		out.Pending, out.MaxTokens = c.Unembedded(), maxTokens
-		if p.switchError != nil && c.IsWaiting() { // the switch itself may interrupt the goroutine that has proposed it
+		// Ignore switchError after the switch, which cancels the goroutine that proposed it and so may cause an error.
+		if p.switchError != nil && c.IsWaiting() {
 			out.Error = "the switch to the new model waits: " + p.switchError.Error()
 		}
 		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10

@@ -67,8 +67,9 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 	return v, err
 }
 
-// expireCache empties the cache of queries at the first search after a change of a collection. That may have been
-// embedded again because the server has other weights now, and the cached vectors would be those of the old ones.
+// expireCache empties the cache of query vectors at the first search after a collection's revision has risen. The
+// collection may have been embedded again because the server has new weights, and the cached vectors would then come
+// from the old weights.
 func (m *model) expireCache(c *snippet.Collection) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -172,8 +173,8 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 	return vectors[0], nil
 }
 
-// Probe embeds a short text, without the cache and the circuit breaker. A server that limits the rate passes. The error
-// has no key and no URL.
+// Probe checks an embedder by embedding a short text, bypassing the cache and the circuit breaker. A rate-limit
+// response counts as success. The error contains neither the API key nor the URL.
 func (e *Embedders) Probe(ctx context.Context, name string) error {
 	m := e.models[name]
 	if m == nil {

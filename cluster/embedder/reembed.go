@@ -11,11 +11,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// No vector is dropped before the new model has made one. The node that gets the request tries the model, so that it
-// can refuse a wrong one. Each leader then waits for a vector, because the server may be away or its settings differ.
+// Old vectors are dropped only after the new model has proved that it works. The node that gets the reembed request
+// tries the model first, so that it can refuse the request. Each shard's leader then tries the model too, until it gets
+// a vector, because the model server may be down by then, or the leader may have different settings.
 
-// CheckWorks returns nil if an embedder makes a vector of the right dimension before ctx ends. transient says that the
-// server is only away or busy. The error is meant to be shown to clients.
+// CheckWorks returns nil if an embedder makes a vector of the right dimension before ctx ends. transient is true if the
+// server is only unavailable or busy, so that a retry may succeed. The error is meant to be shown to clients.
 func (e *Embedders) CheckWorks(ctx context.Context, name string) (transient bool, err error) {
 	m := e.forNewCollections(name)
 	if m == nil {
@@ -26,7 +27,8 @@ func (e *Embedders) CheckWorks(ctx context.Context, name string) (transient bool
 	return ok && (failure.unavailable || failure.limited || failure.slow || failure == errRequestDeadline), err
 }
 
-// embedTrial is embedQuery without the circuit breaker, which might still hold back searches after a quick switch.
+// embedTrial is like embedQuery, but bypasses the circuit breaker. If a failed trial tripped the breaker, searches
+// might still be rejected after a quick switch to this model.
 func (m *model) embedTrial(ctx context.Context, text string) (snippet.Vector, error) {
 	vectors, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{text})
 	if mayCallAgain(err) && ctx.Err() == nil { // even a healthy server fails now and then
@@ -75,7 +77,7 @@ func (t *term) drop(m *model, c *snippet.Collection, cur *scanCursor) {
 	t.dropAll(c, &command.DropVectors{CollectionId: c.ID, Dimension: uint32(m.Dimensions)})
 }
 
-// dropAll repeats a command until no vectors are left for it.
+// dropAll proposes a DropVectors command repeatedly until all of its vectors are gone. One command drops only some.
 func (t *term) dropAll(c *snippet.Collection, some *command.DropVectors) {
 	mutation := &command.Mutation{Collection: c.Name, Op: &command.Mutation_DropVectors{DropVectors: some}}
 	for {

@@ -8,8 +8,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A repeated reembed keeps the new vectors that have been made, and paid for. But the operator may also repeat it
-// because the new model has changed again, so this file compares the model with those vectors.
+// If reembed is requested again during a change of the model, the change keeps the new vectors that have already been
+// made and paid for. But the operator may be repeating the request because the new model itself has changed. So this
+// file checks that the model still makes the same vectors.
 
 // waitingState is implemented by a State whose waiting vectors can be read, such as *storage.View.
 type waitingState interface {
@@ -17,14 +18,17 @@ type waitingState interface {
 		found func(snippet.NumberedText, snippet.Vector)) error
 }
 
-// CanResume reports whether the new embedder of a changing collection still makes the vectors that wait for the switch.
-// c has the counts of all shards. An error means that this is unknown, and is meant to be shown to clients.
+// CanResume reports whether a change of the model can keep its waiting vectors, because the new embedder would make the
+// same ones again. The counts in c must be the totals of all shards. An error means that the check couldn't be made,
+// and is meant to be shown to clients.
 func (e *Embedders) CanResume(ctx context.Context, c *snippet.Collection) (bool, error) {
 	m := e.forNewCollections(c.Next.Embedder)
 	if m == nil {
 		return false, e.unknown(c.Next.Embedder)
 	}
-	if c.Next.Embedded == 0 { // there is no vector to compare, but the change may have been confirmed
+	// There is no vector to compare or to keep. Resuming is still useful, because it keeps the operator's confirmation
+	// of the change.
+	if c.Next.Embedded == 0 {
 		return m.Dimensions == c.Next.Dimension && m.hasMade(c.Next.Model) && c.Next.Refused == 0, nil
 	}
 	if e.node.shards != nil {
@@ -71,7 +75,8 @@ func (e *Embedders) sampleWaiting(
 		vector snippet.Vector
 	}
 	sample := map[uint64]pair{}
-	// The leader began at LateFrom. From there it works downwards, and follows the new texts upwards.
+	// The leader began to embed at the snippet number LateFrom, and works downwards through the older texts. So the
+	// earliest vectors are just below LateFrom, and the newest texts are just below NextSnippet.
 	for _, below := range []uint64{c.Next.LateFrom, c.NextSnippet} {
 		var found []pair
 		add := func(text snippet.NumberedText, v snippet.Vector) { found = append(found, pair{text, v}) }

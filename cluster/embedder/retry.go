@@ -30,7 +30,7 @@ const (
 type group struct {
 	numbers []uint64
 	cursor  *scanCursor
-	// owner is the one whose turn the call takes. Texts of others may fill the rest of the batch.
+	// owner is charged for the call in the fair queue. Other owners' texts may fill the rest of the batch.
 	owner fair.Owner
 	// The other fields are for retries.
 

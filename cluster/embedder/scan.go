@@ -19,9 +19,9 @@ const (
 	recent = 1000
 )
 
-// scanCursor is how far a collection has been scanned for texts without a vector: new texts from next up, and the older
-// ones from old down. The scan runs ahead of the model, because an owner's texts can only get their turn once they
-// have been found.
+// scanCursor records how far a collection has been scanned for texts without a vector. New texts are scanned upwards
+// from the snippet number next, and older texts downwards from the number old. The scan runs ahead of the embedding,
+// because an owner's texts can only get their turn once they have been found.
 type scanCursor struct {
 	next, old uint64
 	// first is the collection's NextSnippet at the first poll, and unfound an upper bound for the texts that are left to
@@ -40,10 +40,10 @@ type scanCursor struct {
 	deleted bool
 	// waiting means that the cursor is for a generation that doesn't serve yet.
 	waiting bool
-	// blank has the numbers of its empty texts that recordBlank hasn't stored yet. Embedders.mu guards it.
+	// blank has the snippet numbers of the empty texts that recordBlank has yet to record. Embedders.mu guards it.
 	blank []uint64
-	// closings is the last NextGeneration.Closings that was seen, and closingUntil the end of that attempt to switch.
-	// closing means that it was going on at the last poll.
+	// closings is the last seen value of NextGeneration.Closings, which counts the attempts to switch. closingUntil is
+	// when the latest attempt ends. closing is true if that attempt was in progress at the last poll.
 	closings     uint64
 	closingUntil time.Time
 	closing      bool
@@ -53,15 +53,17 @@ type scanCursor struct {
 	// checked is how far the collection has been scanned for outdated vectors (compose.go), and recorded the latest
 	// CheckedBelow that this term has read at its start or proposed.
 	checked, recorded uint64
-	// outdated stands for the collection in the backlog of the texts that have such vectors, so that these get batches
-	// of their own. It is nil until one is found. Its replaces field is true, and its scan fields are unused.
+	// outdated is a second cursor, under which the backlog queues the texts with outdated vectors (compose.go), so that
+	// they get batches of their own. It is nil until such a text is found. Its replaces field is true, and its scan
+	// fields are unused.
 	outdated *scanCursor
 	// firstOutdated is the number of the first such text, if outdated isn't nil.
 	firstOutdated uint64
 	replaces      bool
 }
 
-// read returns the texts in a span that a cursor's batches are for.
+// read returns the texts in a span that need embedding: usually the texts without a vector, but the texts with an
+// outdated vector if cur.replaces is set.
 func (cur *scanCursor) read(ctx context.Context, state State, s span) ([]snippet.NumberedText, error) {
 	if cur.replaces {
 		return readOutdated(ctx, state, cur.coll.ID, s)
@@ -89,7 +91,8 @@ func (cur *scanCursor) forget() {
 func newScanCursor(c *snippet.Collection) *scanCursor {
 	start := c.NextSnippet - min(recent, c.NextSnippet)
 	if c.IsWaiting() {
-		start = c.NextSnippet // nobody waits for these texts, and new ones must not queue behind them
+		// Treat all existing texts as old. No write waits for them, and new texts must not queue behind them.
+		start = c.NextSnippet
 	}
 	return &scanCursor{
 		waiting: c.IsWaiting(), closings: c.Next.Closings,

@@ -14,18 +14,19 @@ import (
 // A shard records the model together with its vectors. A shard that has no vectors of a collection uses the record of
 // another shard.
 
-// maxRemoteRecords bounds Embedders.remoteRecords, in which deleted collections leave their entries.
+// maxRemoteRecords bounds Embedders.remoteRecords, because deleting a collection doesn't remove its entry.
 const maxRemoteRecords = 100_000
 
 // remoteRecord is the model of a collection's vectors in the other shards, or "" if they have reported none.
 type remoteRecord struct {
 	model string
-	// revision is the collection's revision at that time. A change of the model raises it, and so expires the record.
+	// revision is the collection's revision when the record was made. A change of the model raises the collection's
+	// revision, which makes the record invalid.
 	revision uint64
 }
 
-// WithStandIn returns a collection with the name of the embedder that serves it on this node. Usually that is the
-// collection's own embedder, and the result is c itself. The first call for a collection may ask the other shards.
+// WithStandIn usually returns c itself. If a stand-in serves the collection on this node, it returns a copy of c whose
+// Embedder names the stand-in. The first call for a collection may ask the other shards.
 func (e *Embedders) WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection {
 	if e.needsRemoteRecord(c) {
 		if _, known := e.remoteModel(c); !known {
@@ -80,8 +81,9 @@ func (e *Embedders) fetchRemoteRecord(ctx context.Context, c *snippet.Collection
 		found = model
 		return errRecordFound
 	})
-	// An empty answer is kept too, so that a shard that is down delays only one request. The first search that meets
-	// vectors corrects it, in CheckQueries. But no search gets that far if the collection's own embedder doesn't fit.
+	// Cache an empty answer too, so that a shard that is down delays only one request. If the answer is wrong,
+	// CheckQueries corrects it at the first search that finds vectors. But if this node can't serve the collection, no
+	// search reaches CheckQueries, so an empty answer is not cached then.
 	if found != "" || e.Serves(c) {
 		e.noteRemoteModel(c, found)
 	}

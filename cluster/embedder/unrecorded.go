@@ -48,7 +48,7 @@ func (o Options) WithCheckedVectors(ctx context.Context, name string, state Stor
 	if err != nil {
 		return o, err
 	}
-	// The embedder's own collections come first. It may be a stand-in for the others.
+	// Check the collections that name this embedder first. The others follow, because it may be their stand-in.
 	own := slices.DeleteFunc(slices.Clone(collections), func(c snippet.Collection) bool { return c.Embedder != name })
 	others := slices.DeleteFunc(collections, func(c snippet.Collection) bool { return c.Embedder == name })
 	matches := 0

@@ -37,9 +37,10 @@ type term struct {
 	ctx   context.Context // ends with the term
 	end   context.CancelCauseFunc
 	began time.Time
-	// cursors, chosen and Embedders.progress are by the space of a generation of vectors.
+	// cursors is keyed by Collection.VectorSpace, like chosen and Embedders.progress. So each generation of a
+	// collection's vectors has its own entry.
 	cursors map[uint32]*scanCursor
-	// tasks has the means to end each goroutine of superviseChanges.
+	// tasks has the cancel function of each goroutine that superviseChanges has started.
 	tasks map[generationTask]context.CancelFunc
 	// backlogs are by the name of the embedder.
 	backlogs map[string]*backlog
@@ -82,7 +83,7 @@ func (e *Embedders) run(ctx context.Context) {
 		applied, _ := e.node.AppliedPosition()
 		leader, began := e.node.Leader(), time.Now()
 		if !leader.Self {
-			_ = e.node.WaitApplied(ctx, applied+1) // a new leader writes one
+			_ = e.node.WaitApplied(ctx, applied+1) // every new leader writes an entry, which ends the wait
 			continue
 		}
 		err := e.lead(ctx, leader.Term)
@@ -284,8 +285,8 @@ func (t *term) mayHaveWork(c *snippet.Collection) bool {
 	return c.Snippets != c.Embedded || c.StaleBelow > 0 || cur != nil && cur.outdated != nil
 }
 
-// withWork updates the cursors, and returns those of the collections that have snippets without a vector. It also moves
-// the groups that have failed to the backlogs.
+// withWork updates all cursors, and returns the cursors of the collections that have snippets without a vector. It also
+// puts the groups of texts that have failed back into the backlogs, to be retried.
 func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	pending := map[string]uint64{}
 	t.mu.Lock()
@@ -298,9 +299,10 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 	for i := range all {
 		c := &all[i]
 		cur := t.cursors[c.VectorSpace()]
-		// After a switch, the texts that were refused count again.
+		// A switch needs a new cursor, because the texts that the new model has refused count as pending again.
 		switched := cur != nil && cur.waiting != c.IsWaiting()
-		// A shard without texts may gain and lose a stand-in often. No batch in flight can store a vector there.
+		// In a shard that has no texts of the collection, the embedder may change often, as a stand-in comes and goes.
+		// A new cursor is enough then, because no batch in flight can store a vector of the wrong model there.
 		emptyWithOtherEmbedder := cur != nil && cur.embedder != c.Embedder && c.Snippets == 0
 		if switched || emptyWithOtherEmbedder {
 			cur.forget()
@@ -350,7 +352,9 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 		t.noteClosing(cur, c)
 		if c.Snippets == c.Embedded {
 			cur.next, cur.old = c.NextSnippet, 0
-			cur.coll = c // so that the batcher reads, and thereby drops, its stale numbers in the backlog
+			// The backlog may still list texts that need no vector any more. The batcher drops them when it reads them,
+			// and needs cur.coll for that.
+			cur.coll = c
 			cur.others.wanted, t.progress[c.VectorSpace()].refusal = false, nil
 		} else if t.mayEmbed(m, c, cur) {
 			cur.coll = c

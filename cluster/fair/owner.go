@@ -1,7 +1,7 @@
-// Package fair shares what requests queue for among their owners.
+// Package fair divides scarce resources fairly among the owners whose requests wait for them.
 //
-// A request's context says for which Owner it waits. A Semaphore shares permits or bytes by max-min fairness, and a
-// Queue serves its owners round-robin. Both are work-conserving: an owner who is alone may use all.
+// A request's context names its Owner. A Semaphore shares permits or bytes by max-min fairness, and a Queue serves its
+// owners round-robin. Both are work-conserving: an owner without competitors may use the whole capacity.
 package fair
 
 import "context"

@@ -10,9 +10,9 @@ import (
 // for use, from any goroutine.
 type Waits struct {
 	mu      sync.Mutex
-	waiting int           // goroutines
+	waiting int           // the number of goroutines that are waiting now
 	since   time.Time     // when waiting rose above 0
-	ended   time.Duration // the waits before that
+	ended   time.Duration // the total of the earlier periods of waiting
 }
 
 type waitsKey struct{}

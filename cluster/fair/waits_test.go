@@ -16,7 +16,7 @@ func TestWaitsThatOverlapCountOnce(t *testing.T) {
 		if err := s.Acquire(ctx, "a", 1); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Minute) // holding a unit is no wait
+		time.Sleep(time.Minute) // the time for which a unit is held doesn't count as waiting
 		var all sync.WaitGroup
 		for _, d := range []time.Duration{time.Second, 3 * time.Second} {
 			all.Go(func() {

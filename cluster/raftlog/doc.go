@@ -12,7 +12,7 @@
 // Invariants:
 //
 //   - L1: Entries are written in ascending order above the last one.
-//   - L2: The log has no gap: entries behind one replace all before it, which a snapshot has.
+//   - L2: The log has no gap: an append after a gap drops all earlier entries, which a snapshot covers.
 //   - L3: Errors end the process, and so do slow writes, unless Options.KeepWaiting
 //     says otherwise. raft sees neither the error nor a late result.
 //   - L4: The size of everything above an index is known without I/O.

@@ -523,8 +523,8 @@ func (f *Files) removeFiles() error {
 	return f.syncDir()
 }
 
-// filesToSpare returns how many files without entries are kept. A short log keeps fewer, because one that was cut
-// for a small disk must give its space back.
+// filesToSpare returns how many empty files are kept for reuse. A short log keeps fewer, because it may have been
+// truncated to free space on a small disk.
 func (f *Files) filesToSpare() int {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

@@ -25,8 +25,8 @@ type Options struct {
 	// OutOfSpace says that writes wait for free space, which is not the disk's
 	// fault: that time doesn't count. nil: never.
 	OutOfSpace func() bool
-	// KeepWaiting is asked each time that a write has taken another WriteLimit. If it returns true, the process
-	// doesn't end. nil: never.
+	// KeepWaiting is called each time that a pending write has taken another WriteLimit. The process ends unless it
+	// returns true. If KeepWaiting is nil, the process ends after the first WriteLimit.
 	KeepWaiting func(operation string) bool
 	Registerer  prometheus.Registerer
 }
@@ -91,7 +91,8 @@ func (g *guard) timedOut(operation string) {
 		"restarts without loss", g.what, operation, g.limit))
 }
 
-// fail calls Fatal once, unless the store is being closed: then the error is that of a late reader.
+// fail calls Fatal once. It does nothing while the store is being closed, because the error then only means that a read
+// came too late.
 //
 // All callers block while Fatal ends the process. If one of them returned its error meanwhile, raft would panic.
 func (g *guard) fail(err error) {

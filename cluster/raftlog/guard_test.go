@@ -19,7 +19,7 @@ func TestNoWriteReturnsBeforeFatal(t *testing.T) {
 		select {
 		case <-returned:
 			early.Store(true)
-		case <-time.After(100 * time.Millisecond): // writing the last line of the log
+		case <-time.After(100 * time.Millisecond): // the time that Fatal takes to log its message
 		}
 	}})
 	write := func() {

@@ -237,11 +237,13 @@ func (l *Log) DeleteRange(min, max uint64) error {
 	}
 }
 
-// deletionStep returns the last entry of a range that is deleted next.
+// deletionStep returns the index up to which the next step deletes. A long range is deleted in steps of deleteBytes.
 func (l *Log) deletionStep(from, to uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if to >= l.sizes.last() { // the end of the log conflicts with a leader's, so a crash must leave no part of it
+	// A range that reaches the end of the log conflicts with the leader's log. Delete it in one step, so that a crash
+	// can't leave a part of it.
+	if to >= l.sizes.last() {
 		return to
 	}
 	return min(to, l.sizes.first+max(1, l.sizes.leading(deleteBytes))-1)

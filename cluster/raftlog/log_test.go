@@ -206,8 +206,7 @@ func TestBytesAreCountedAfterDeletionsAndARestart(t *testing.T) {
 	want(38_000, 8_000, 8)
 }
 
-// The leader continues after a snapshot above the end of the log.
-// largeEntries reports entries of a quarter of deleteBytes, and records the last index of each deletion.
+// largeEntries reports each entry's size as a quarter of deleteBytes, and records the last index of each deletion.
 type largeEntries struct {
 	Store
 	deleted []uint64
@@ -244,6 +243,7 @@ func TestALongLogIsTruncatedInSteps(t *testing.T) {
 	}
 }
 
+// The leader continues after a snapshot above the end of the log.
 func TestEntriesBeforeAGapAreDropped(t *testing.T) {
 	store := openFiles(t, t.TempDir())
 	s, err := Open(store, Options{Fatal: failNow(t)})

@@ -56,7 +56,7 @@ func (s *sizes) since(index uint64) uint64 {
 	return s.sums[last+1-s.first] - s.sums[max(index+1, s.first)-s.first]
 }
 
-// leading is how many of the oldest entries fit into so many bytes. The log must not be empty.
+// leading returns how many of the oldest entries fit into the given number of bytes. The log must not be empty.
 func (s *sizes) leading(bytes uint64) uint64 {
 	return uint64(sort.Search(len(s.sums)-1, func(i int) bool { return s.sums[i+1]-s.sums[0] > bytes }))
 }

@@ -15,7 +15,7 @@ import (
 // knows it without an RPC, and also while a shard is down.
 
 const (
-	// keyRetention repeats fsm.IdempotencyRetentionMs.
+	// keyRetention is how long idempotency keys are kept. It must match fsm.IdempotencyRetentionMs.
 	keyRetention = 24 * time.Hour
 	// levelCheckInterval is how often the shards are asked for their levels during an upgrade.
 	levelCheckInterval = time.Second
@@ -30,7 +30,8 @@ func (cs *catalogSyncer) recordLevelLoop(ctx context.Context) {
 	}
 }
 
-// recordLevel raises the catalog's level to that of this node's shard. It fails unless all shards have that level.
+// recordLevel raises the format level in the catalog to the level of this node's shard. It fails unless all shards have
+// reached that level.
 func (cs *catalogSyncer) recordLevel(ctx context.Context) error {
 	current := cs.catalog.current() // read first: if a shard joins during the check, updateCatalog changes nothing
 	level, _ := cs.o.State.Level()
@@ -52,7 +53,8 @@ func (cs *catalogSyncer) recordLevel(ctx context.Context) error {
 	return err
 }
 
-// initialLevel returns the level of the first catalog, given that of the second shard.
+// initialLevel returns the format level for the first catalog, which is created when a second shard joins. joining is
+// that shard's level.
 func (cs *catalogSyncer) initialLevel(joining uint32) uint32 {
 	own, _ := cs.o.State.Level()
 	if level := min(own, joining); level >= command.CatalogLevel {

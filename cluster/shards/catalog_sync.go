@@ -160,7 +160,7 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	_, notServing := cs.client.servingGroup() // it is starting, or excluded
+	_, notServing := cs.client.servingGroup() // an error means that this node is starting, or is excluded
 	in := catalogRequest{State: cs.ownIdentity(), Linearizable: notServing != nil}
 	if current := cs.catalog.storedCopy(); current != nil {
 		raw, err := encode(current)
@@ -440,7 +440,9 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	if cs.o.Name != Default || cs.catalog.clusterID() == "" {
 		return nil, contract.ErrNotReady
 	}
-	var behind error // not returned at once, because a rejection or a removal holds all the same
+	// A failure to catch up is returned only further down. Even a node that lags can tell the caller that its shard was
+	// rejected or removed.
+	var behind error
 	if in.Linearizable {
 		behind = cs.catchUp(ctx)
 	}
@@ -497,7 +499,8 @@ func (cs *catalogSyncer) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, rpcTimeout/4) // a starting caller has rpcTimeout for all nodes
+	// Take only a part of rpcTimeout, because a starting caller has to try all nodes within that time.
+	ctx, cancel := context.WithTimeout(ctx, rpcTimeout/4)
 	defer cancel()
 	view, err := g.ReadView(ctx, contract.Consistency{Level: contract.Linearizable})
 	if err == nil {

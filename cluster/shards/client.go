@@ -195,8 +195,9 @@ func (cl *shardClient) observeIndex(shard string, index uint64) {
 	}
 }
 
-// requireLevel returns an error that wraps command.ErrLevel if a shard is below a format level. Otherwise it returns a
-// *contract.ShardError if one doesn't respond. It asks all at once, so that a silent one hides no other.
+// requireLevel returns nil if all shards have reached a format level. If a shard is below it, the error wraps
+// command.ErrLevel. Failing that, a shard that doesn't respond causes a *contract.ShardError. The shards are asked in
+// parallel, so that waiting for one doesn't hide another's low level.
 func (cl *shardClient) requireLevel(ctx context.Context, level uint32) error {
 	names := liveShards(cl.catalog.current())
 	old := make([]error, len(names))

@@ -50,11 +50,12 @@ func (g *writeGenerator) key(collection string) string {
 	return oneOf(g, generatedIDs...)
 }
 
-// nameOwners makes the owners that a command names fit its keys, as the API does. Now and then it leaves a mutation as
-// a node would build it that takes the collection for one with global ids.
+// nameOwners makes the owners in a command agree with its document keys, as the API does. Now and then it builds a
+// mutation like a node that wrongly believes that the collection has global ids.
 //
-// A key may then name another document, so revisions are drawn again. That of another document might match only in the
-// reference, where all documents of a batch have the same revision.
+// A key may name a different document afterwards, so the revision in a condition is chosen again. Another document's
+// revision might match in the reference but not in the shards, because only the reference gives all documents of a
+// batch the same revision.
 func (g *writeGenerator) nameOwners(c *command.Command) {
 	scope := ownerOf(c.GetScope())
 	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {

@@ -152,8 +152,8 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 	return "", s.client.requireLevel(ctx, command.ModelSettingsLevel)
 }
 
-// RequireLevel returns an error that wraps command.ErrLevel if a shard is below a format level, and otherwise a
-// *contract.ShardError if one doesn't respond.
+// RequireLevel returns nil if all shards have reached a format level. If a shard is below it, the error wraps
+// command.ErrLevel. Failing that, a shard that doesn't respond causes a *contract.ShardError.
 func (s *Shards) RequireLevel(ctx context.Context, level uint32) error {
 	return s.client.requireLevel(ctx, level)
 }

@@ -68,8 +68,9 @@ func (r *remoteShard) readError(err error) error {
 	return fmt.Errorf("%w: %w", down, err)
 }
 
-// isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. A member
-// that waits for its vote or can't connect to the leader does, although it is not ready.
+// isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. Two kinds
+// of members keep up although they aren't ready: one that waits to become a voter, and one that receives entries but
+// can't connect to the leader.
 func isCurrent(ready error) bool {
 	return ready == nil || errors.Is(ready, contract.ErrNoVote) || errors.Is(ready, contract.ErrLeaderUnreachable)
 }

@@ -71,9 +71,10 @@ type node struct {
 	// intercept, if it is set, handles all proposals instead of ProposeFor.
 	intercept func(n *node, w contract.Write, c *command.Command) (*command.Result, error)
 
-	// positionReads counts how often a view has told its position, as it does for each read RPC.
+	// positionReads counts how often a view was asked for its position, which happens once for each read RPC.
 	positionReads atomic.Int64
-	// shortOfMemory makes the node repeat the reads of other nodes, which repeatedReads counts.
+	// shortOfMemory makes the first attempt at a read for another node run out of memory. repeatedReads counts the
+	// second attempts.
 	shortOfMemory atomic.Bool
 	repeatedReads atomic.Int64
 

@@ -99,8 +99,9 @@ func (s *Shards) findNode(ctx context.Context, shard, node string) *command.Memb
 	return s.catalog.awaitMember(ctx, shard, node)
 }
 
-// awaitMember returns a node of a shard, or any if node is "". It returns nil if there is none after a short wait: a
-// node that has just joined or was restored may be the backup node before its leader has reported it to the catalog.
+// awaitMember returns the named node of a shard from the catalog, or any of the shard's nodes if node is "". It waits
+// briefly for the node to appear before it returns nil, because a node that has just joined or was restored may become
+// the backup node before its leader has reported it to the catalog.
 func (lc *localCatalog) awaitMember(ctx context.Context, shard, node string) *command.Member {
 	const reportWait = 2 * time.Second // several polls of the catalog
 	ctx, cancel := context.WithTimeout(ctx, reportWait)

@@ -9,10 +9,10 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// Nodes of other shards are chosen by the clients' rule, with the same constants. The manual describes it in
-// reference/ROUTING.md.
+// A node chooses among another shard's nodes by the same rule and constants that clients use to choose a node. The
+// manual describes the rule in reference/ROUTING.md.
 const (
-	// A node is slow if its latency exceeds slowFactor times that of the quickest node, plus slowMargin.
+	// A node is slow if its latency exceeds slowFactor times the quickest node's latency, plus slowMargin.
 	slowFactor = 2
 	slowMargin = 30 * time.Millisecond
 	// probeDelay is how long a read waits before its node is probed, and between further probes.
@@ -21,15 +21,16 @@ const (
 	reviewInterval = probeDelay / 5
 	// nodeProbeTimeout is enough for a new TLS connection over a round trip of 300 ms.
 	nodeProbeTimeout = 1500 * time.Millisecond
-	// A measurement stands for probePauseFactor times as long as it took, and at least for minProbePause.
+	// After a successful probe, the next one waits for probePauseFactor times the probe's duration, and at least for
+	// minProbePause.
 	probePauseFactor = 5
 	minProbePause    = time.Second
 	// failingLatency is the latency of a node that has failed an RPC or a probe.
 	failingLatency = time.Hour
 )
 
-// latencies is what this node has measured of the nodes of another shard. Its methods do no I/O. Those that return
-// nodes as due have marked them as being probed, so the caller must probe them.
+// latencies holds this node's measurements of another shard's nodes. Its methods do no I/O. A method with the result
+// due has already marked those nodes as being probed, so the caller must probe them.
 type latencies struct {
 	mu    sync.Mutex
 	nodes map[string]*nodeLatency // by node id
@@ -37,7 +38,7 @@ type latencies struct {
 
 // nodeLatency is the state of one node. The zero value counts as quick.
 type nodeLatency struct {
-	// latency is the time of the last probe, or of a quicker read since then.
+	// latency is the duration of the last probe, or of a later read if that was quicker.
 	latency time.Duration
 	// suspect is set after a slow read. Only a probe can tell whether the node or the query was slow.
 	suspect bool
@@ -74,8 +75,8 @@ func (l *latencies) quickest(nodes []*command.Member) time.Duration {
 	return lowest
 }
 
-// sort moves the failing nodes to the end and, except for a write, the slow ones before them. The others keep their
-// order.
+// sort puts the quick nodes first, in their present order, then the slow nodes, and then the failing ones. For a write,
+// only the failing nodes move, so that a slow leader stays first.
 func (l *latencies) sort(nodes []*command.Member, write bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -95,14 +96,15 @@ func (l *latencies) sort(nodes []*command.Member, write bool) {
 	})
 }
 
-// inDoubt returns the nodes to probe beside a read at the node reader. For other RPCs, reader is nil.
+// inDoubt returns the nodes that are due for a probe while an RPC is sent: failing nodes and, for a read, slow ones.
+// reader is the node that gets the read, or nil if the RPC is not a read.
 func (l *latencies) inDoubt(nodes []*command.Member, reader *command.Member) (due []*command.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	quickest := l.quickest(nodes)
 	for _, n := range nodes {
 		state := l.of(n)
-		// A suspect node is probed beside its next read, so that the probe waits for the same log index as that read.
+		// A suspect node is probed in parallel with its next read, so that both wait for the same log index.
 		slowForReads := isSlow(state.latency, quickest) || state.suspect && n.GetNodeId() == reader.GetNodeId()
 		doubted := state.latency == failingLatency || reader != nil && slowForReads
 		if doubted && !state.probing && !time.Now().Before(state.nextProbe) {
@@ -113,8 +115,8 @@ func (l *latencies) inDoubt(nodes []*command.Member, reader *command.Member) (du
 	return due
 }
 
-// review decides whether a read that has waited for probeDelay should leave node n. It should if n has failed a probe
-// within that time, and one of the others has passed one quickly.
+// review decides whether a read that has waited for probeDelay should give up on node n. leave is true if, within the
+// last probeDelay, n has failed a probe and another node has passed a probe quickly.
 func (l *latencies) review(n *command.Member, others []*command.Member) (leave bool, due []*command.Member) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,13 +156,14 @@ func (l *latencies) probed(n *command.Member, took time.Duration, passed bool) {
 	}
 }
 
-// readEnded records a read at n, which is one of nodes. Its time includes the work, so it only bounds the latency.
+// readEnded records the duration of a read at n, which is one of nodes. The duration includes running the query, so it
+// is only an upper bound of the node's latency.
 func (l *latencies) readEnded(n *command.Member, nodes []*command.Member, begun time.Time, served bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	took := time.Since(begun)
 	state := l.of(n)
-	if served && !begun.Before(state.probedAt) { // a probe that has ended since then knows better
+	if served && !begun.Before(state.probedAt) { // don't override a probe that ended after the read began
 		state.latency = min(state.latency, took)
 	}
 	state.suspect = state.suspect || isSlow(took, l.quickest(nodes))

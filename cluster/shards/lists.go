@@ -18,14 +18,14 @@ import (
 // ordinals, so the name of the shard that created the document breaks ties. A migration keeps all of these. The cursor
 // holds the sort key of the last document, and every shard continues from there.
 
-// listKey is a position in a merged list. In an order by a field of the metadata, the document's place
-// (snippet.FieldOrder) stands in for its id, in hexadecimal, as View.CursorAt takes it.
+// listKey is a position in a merged list. If the list is ordered by a metadata field, Document.ID holds the document's
+// sort key (see snippet.FieldOrder) instead of its id. The key is in hexadecimal, as View.CursorAt expects.
 type listKey struct {
 	Document snippet.Document `json:"document"` // only the id, the times and the ordinal matter
 	Shard    string           `json:"shard"`
 }
 
-// listKeys returns the function that gives the position in a list of a document that was read from a shard.
+// listKeys returns a function that computes a document's position in the merged list of q.
 func listKeys(q *snippet.ListQuery) func(d *snippet.Document, shard string) listKey {
 	byField := q.Order.FieldOrder()
 	return func(d *snippet.Document, shard string) listKey {
@@ -51,7 +51,7 @@ func compareKeys(order snippet.Order, a, b listKey) int {
 		n = cmp.Or(cmp.Compare(a.Document.UpdatedMs, b.Document.UpdatedMs), ordinals)
 	case snippet.ByID, snippet.ByIDDesc, "":
 		n = strings.Compare(a.Document.ID, b.Document.ID)
-	default: // places by a field are unique, and ascend in both directions
+	default: // ordered by a field: the sort keys are unique, and already encode the direction
 		return strings.Compare(a.Document.ID, b.Document.ID)
 	}
 	n = cmp.Or(n, strings.Compare(a.Shard, b.Shard))
@@ -96,7 +96,8 @@ func listShard(ctx context.Context, v View, shard, collection string, in *listRe
 	room := maxReadBytes
 	// The scan begins with the documents that are tied with From, and goes on if some of them were listed already.
 	for {
-		// Read little more than fits into an RPC, except by a field, where each part would scan all documents.
+		// Read the page in parts, so that little more is read than fits into an RPC. A list ordered by a metadata field
+		// is read at once, because each part would scan all documents.
 		most := max(room/snippet.MaxMetadataBytes, minListPart)
 		inParts := byField == nil && most < q.Limit && q.Limit <= snippet.MaxPage
 		if inParts {
@@ -197,8 +198,9 @@ func (v *view) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	}
 }
 
-// AllowLongPages makes the limit of Documents apply to each shard instead of the merged page. It is for callers that read
-// all pages. What is cut off a merged page is read again for the next, so with n shards each document is read n times.
+// AllowLongPages makes the limit of Documents apply to each shard instead of the merged page. It is for callers that
+// read all pages. Without it, the documents that are cut off a merged page are read again for the next page, so with n
+// shards each document is read n times.
 func (v *view) AllowLongPages() { v.longPages = true }
 
 // pages fetches a page from each of the named shards in parallel.
@@ -239,10 +241,10 @@ func (v *view) list(ctx context.Context, shard string, in *listRequest) (*listRe
 	return out.List, nil
 }
 
-// needsV3 reports whether a query has something that not all releases of format level 10 know.
+// needsV3 reports whether a query uses a feature that some releases of format level 10 don't support.
 func needsV3(q *snippet.ListQuery) bool { return len(q.Owners) > 0 }
 
-// needsV2 reports whether a query has something that the releases before format level 9 don't know.
+// needsV2 reports whether a query uses a feature that the releases before format level 9 don't support.
 func needsV2(q *snippet.ListQuery) bool {
 	return q.Selector().Created.Bounded() || q.Order.FieldOrder() != nil || q.Partition != nil
 }

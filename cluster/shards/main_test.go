@@ -2,7 +2,7 @@ package shards
 
 import "testing"
 
-// TestMain is only here for its directive, which gives the package's tests their step.
+// TestMain exists only to carry the directive below, which assigns the package's tests to the test step "cluster".
 //
 //test:cluster
 func TestMain(m *testing.M) { m.Run() }

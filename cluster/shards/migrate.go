@@ -189,9 +189,10 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 	return nil
 }
 
-// linkTargets has the targets of a migration record a dependency on this shard's state after the scan. Once they own
-// the slots, they create documents without asking here. A reader must not see those beside documents that were deleted
-// here. The command is Forget, as in linkParticipants.
+// linkTargets makes each target of a migration record a dependency on this shard's state after the scan. Once a target
+// owns the slots, it creates documents without asking this shard. Without the dependency, a reader could combine a new
+// document in the target with a stale view of this shard, which still has a document that was deleted earlier. A Forget
+// command carries the dependency, as in linkParticipants.
 func (mg *migrator) linkTargets(ctx context.Context, c *command.Catalog) error {
 	index, _ := mg.o.State.Applied()
 	after := []*command.Position{{Shard: mg.o.Name, Index: index}}

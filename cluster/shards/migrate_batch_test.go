@@ -20,7 +20,7 @@ type stalledMove struct {
 	catalog *command.Catalog // during the migration
 	resumed atomic.Bool
 	names   int // how many names have been tried
-	// held, if it is set, moves nothing although the migration has been resumed.
+	// held is a node that moves no data even after the migration has been resumed, or nil.
 	held atomic.Pointer[node]
 	// catalogFrozen keeps the migration from completing, even if all data has moved.
 	catalogFrozen atomic.Bool
@@ -216,7 +216,8 @@ func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
 				if got := m.nodes[0].read(contract.Linearizable, d.id); got != "new" {
 					t.Fatalf("%+v has the text %q", d, got)
 				}
-				// A write is answered before a slow participant has applied its part, and has doesn't wait for locks.
+				// Poll, because a write is answered before a slow participant has applied its part, and node.has
+				// doesn't wait for locks.
 				eventually(t, "the document is in one shard", func() error {
 					if inFirst := m.nodes[0].has(d.id); inFirst == m.nodes[1].has(d.id) {
 						return fmt.Errorf("%+v is in both: %t", d, inFirst)
@@ -280,8 +281,8 @@ func TestAWriteAfterTheKeysHaveMovedIsAppliedOnce(t *testing.T) {
 	}
 }
 
-// writeAfterTheKeysHaveMoved is one case of that test. first is the shard that moves its data first. If completed is
-// true, the migration ends for the second shard before the write.
+// writeAfterTheKeysHaveMoved runs one case of TestAWriteAfterTheKeysHaveMovedIsAppliedOnce. first is the shard that
+// moves its data first. If completed is true, the migration ends for the second shard before the write.
 func writeAfterTheKeysHaveMoved(t *testing.T, first int, completed bool) {
 	m := newStalledMove(t)
 	n, ids := m.nodes[0], map[string]string{}

@@ -13,8 +13,8 @@ import (
 // data from an older release and one of its members is down.
 const migrationLevel = command.RenewalLevel
 
-// levelFor returns the format level that the targets of some steps need. A field that came after migrationLevel counts
-// only if a document has it: during an upgrade, a migration goes on until it meets such a document.
+// levelFor returns the format level that a target needs to store the data in steps. That is migrationLevel, unless a
+// document has a field from a later level. So during an upgrade, a migration goes on until it meets such a document.
 func levelFor(steps []Step) uint32 {
 	for _, step := range steps {
 		if slices.ContainsFunc(step.Here.GetMoveHere().GetDocuments(), (*command.MovedDocument).GetBackdated) {
@@ -24,10 +24,11 @@ func levelFor(steps []Step) uint32 {
 	return migrationLevel
 }
 
-// checkLevels returns an error if steps would move data although this shard, which was at ownLevel when they were read,
-// or one of its targets lacks the format level. migrateLoop then tries again, and the node's status says why it waits.
+// checkLevels returns an error if steps move data, and this shard or one of its targets is below the format level
+// needed for that. ownLevel is this shard's level when the steps were read. After an error, migrateLoop tries again,
+// and the node's status says why the migration waits.
 //
-// Only the targets have to respond: a dead shard must not hold up a migration between others.
+// Only the targets have to respond: a dead shard must not hold up a migration between other shards.
 func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, ownLevel uint32) error {
 	// A recovered shard that only removes stale copies, or has nothing to move, must be able to reopen at any level.
 	movesData := slices.ContainsFunc(steps, func(step Step) bool { return step.Shard != "" })

@@ -9,14 +9,15 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// heldMigration moves nothing until finish is called. The owner's slot is leaving the source, with the document "old".
+// heldMigration is a migration that moves nothing until finish is called. The owner's slot, which has the document
+// "old", is leaving the source.
 type heldMigration struct {
 	source, target *node
 	owner          string
 	released       atomic.Bool
 }
 
-// startHeldMigration calls before while the source is the only shard.
+// startHeldMigration sets up a heldMigration. It calls the function before while the source is still the only shard.
 func startHeldMigration(t *testing.T, before func(source *node, owner string)) *heldMigration {
 	m := &heldMigration{owner: "a"}
 	for shardOf(catalogOf(t, "b"), ownerSlot("c", m.owner)) != "b" {

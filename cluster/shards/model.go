@@ -62,8 +62,8 @@ func (cr *clusterReader) inOtherShards(ctx context.Context, collection string) i
 	}
 }
 
-// CollectionInShards returns a collection as each shard has it, beginning with the default shard. It is empty if that
-// one doesn't have it.
+// CollectionInShards returns each shard's record of a collection, beginning with the default shard's. The result is
+// empty if the default shard doesn't have the collection.
 func (s *Shards) CollectionInShards(ctx context.Context, name string) (all []*snippet.Collection, err error) {
 	names := []string{Default}
 	if s.catalog.several() {
@@ -94,8 +94,9 @@ func (s *Shards) CollectionInShards(ctx context.Context, name string) (all []*sn
 	return all, nil
 }
 
-// replacedModel stands for the model of vectors that are about to be dropped, and that no embedder has any more. It is
-// sent as a name, so that a coordinator of an older release takes it for another model, and warns.
+// replacedModel is the model name that a shard reports for vectors that are about to be dropped, and whose model no
+// embedder has any more. It is a name rather than a flag, so that a coordinator of an older release sees a mismatch of
+// models, and warns.
 const replacedModel = "a model that is being replaced"
 
 // recordedModel returns the model that has made a collection's vectors in one shard, and their generation. Both are
@@ -111,8 +112,8 @@ func recordedModel(v View, collection string) (model string, generation *int64, 
 	return c.Model, &c.Generation, nil
 }
 
-// checkGenerations returns a wrapped contract.ErrOtherModel if some shards were pinned before a switch of the model,
-// and some after it. Only reads with the consistency local, which form no consistent cut, can meet that.
+// checkGenerations returns a wrapped contract.ErrOtherModel if a search sees some shards before a switch of the model,
+// and others after it. That can only happen with the consistency level local, whose views form no consistent cut.
 func checkGenerations(searches []*shardSearch) error {
 	var first *shardSearch
 	for _, search := range searches {
@@ -127,9 +128,10 @@ func checkGenerations(searches []*shardSearch) error {
 	return nil
 }
 
-// checkModels returns a wrapped contract.ErrOtherModel if the embedder has made the vector of a query, and another
-// shard has pinned vectors of another model. The embedder knows only the record of this node's shard. A client's own
-// vector may be of any model.
+// checkModels returns a wrapped contract.ErrOtherModel if the embedder has made the query's vector, and another shard's
+// vectors come from a different model. The embedder can't detect that itself, because it knows only the model recorded
+// in this node's shard. A vector that the client has sent may come from any model, so only checkGenerations applies to
+// it.
 func (cr *clusterReader) checkModels(
 	ctx context.Context, collection string, q *snippet.Search, searches []*shardSearch,
 ) error {

@@ -71,7 +71,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 			}
 			found, err := v.locate(ctx, shard, byShard[shard], probes)
 			if err != nil {
-				v.gathered = nil // the request may now wait for memory
+				v.gathered = nil // free the results so far, because the request may now have to wait for memory
 				return nil, err
 			}
 			for i, id := range byShard[shard] {
@@ -141,7 +141,7 @@ func (r *lookupResult) metadataBytes() int {
 	return len(r.Document.Metadata)
 }
 
-// locate calls lookup for each id, with the slot at the same index. It stops before the metadata exceeds maxBytes.
+// locate calls lookup for each ids[i] in slots[i]. It returns fewer results if their metadata would exceed maxBytes.
 func locate(
 	ctx context.Context, v View, collection string, ids []string, slots []byte, maxBytes int,
 ) ([]*lookupResult, error) {

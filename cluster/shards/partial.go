@@ -20,8 +20,8 @@ import (
 const (
 	// probeTimeout is how long a probe waits for a shard. It is long enough to get past one frozen node.
 	probeTimeout = maxSilence + time.Second
-	// quickProbeTimeout replaces probeTimeout for missingFor after a shard was missing, so that not every page of a
-	// list waits that long for a shard without a majority.
+	// After a shard was found missing, probes use quickProbeTimeout instead of probeTimeout, until missingFor has
+	// passed. Otherwise every page of a list would wait the full probeTimeout for a shard without a majority.
 	quickProbeTimeout = 300 * time.Millisecond
 	missingFor        = 5 * time.Second
 )

@@ -18,8 +18,8 @@ type plan struct {
 	collection string
 	operations []operation       // what the next attempt sends, in order
 	routes     map[string]*route // by id, for the documents as they are before the command
-	// ownerLeavingIn is the number of the migration in which a shard has refused to change many documents of an owner,
-	// because the owner's slot is leaving it; otherwise 0. See inTwoShards.
+	// ownerLeavingIn is usually 0. If a shard has refused a bulk change of an owner's documents because the owner's
+	// slot is leaving that shard, it is the number of that migration. See inTwoShards.
 	ownerLeavingIn uint64
 	oldKey         oldKeyCheck
 	remoteCreate   bool // the result of mayCreateRemotely
@@ -88,8 +88,8 @@ func (r *route) shard(c *command.Catalog) string {
 // target returns the shard that owns the route's slot after the running migration.
 func (r *route) target(c *command.Catalog) string { return targetOf(c, r.slot) }
 
-// needsRoutingHint reports whether the shard must be told more than it assumes of a mutation without a Place, which is
-// a first look in the slot of the id.
+// needsRoutingHint reports whether a mutation on this route needs a Place. Without a Place, the shard assumes that the
+// mutation is a first attempt, addressed to the slot of the document's id.
 func (r *route) needsRoutingHint() bool {
 	hasProof := r.fencedVersion != 0 || r.redirect != nil || r.idReleased
 	return r.slot != r.idSlot || hasProof
@@ -245,10 +245,10 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 	case !deletesOwner && p.cmd.GetScope() != nil && c.GetLevel() >= command.CatalogLevel:
 		p.planInOwnerSlot(c, i, m)
 	default:
-		// A deletion or patch of listed documents, which may be in any shards. It always commits in the same one, so
-		// that a retry finds the idempotency key.
+		// This deletes or patches listed documents, which may be in any shards. The shard that commits doesn't depend
+		// on the list, so that a retry finds the idempotency key.
 		commitShard := Default
-		if !owner.IsZero() { // its slot is migrating
+		if !owner.IsZero() { // the owner's slot is migrating
 			var err error
 			m, err = rt.deleteOwnerByIDs(ctx, m)
 			if err != nil {
@@ -263,7 +263,8 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 			return err
 		}
 		if deletesOwner && c.GetLevel() >= command.CatalogLevel {
-			parts[commitShard].Place.InOwnerSlot = true // or the default shard takes this for a stale router's
+			// Without this mark, the default shard would refuse the part as coming from a router with a stale catalog.
+			parts[commitShard].Place.InOwnerSlot = true
 		}
 		add(commitShard, parts[commitShard]) // first, because the shard of the first operation has the commit record
 		for _, name := range liveShards(rt.catalog.current()) {
@@ -275,8 +276,9 @@ func (rt *router) planMany(ctx context.Context, p *plan, i int, m *command.Mutat
 	return nil
 }
 
-// inTwoShards reports whether a write of many documents of an owner goes to both shards of the owner's migrating slot.
-// The source must have refused it during this migration, which proves that it has no result under the idempotency key.
+// inTwoShards reports whether a bulk change of an owner's documents goes to both the source and the target of the
+// owner's migrating slot. It does so only after the source has refused the write during this migration. The refusal
+// proves that the source has no result stored under the idempotency key.
 func (p *plan) inTwoShards(c *command.Catalog, ownerSlot byte) bool {
 	return shardOf(c, ownerSlot) != targetOf(c, ownerSlot) && p.ownerLeavingIn == c.GetMove()
 }

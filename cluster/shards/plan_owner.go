@@ -6,8 +6,9 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// oldKeyCheck is the state of a write's search for its idempotency key in the default shard, where an attempt from
-// before command.CatalogLevel has left it.
+// oldKeyCheck says whether a write has looked for its idempotency key in the default shard. Below command.CatalogLevel,
+// the default shard committed all writes of listed documents, so it may have the result of an attempt from before the
+// upgrade.
 type oldKeyCheck int
 
 const (
@@ -29,7 +30,8 @@ func (p *plan) planInOwnerSlot(c *command.Catalog, i int, m *command.Mutation) {
 	mayHaveOldKey := i == 0 && p.cmd.GetIdempotency() != nil && time.Now().UnixMilli() < c.GetOldKeysExpireMs()
 	switch {
 	case mayHaveOldKey && source != Default && p.oldKey != oldKeyAbsent:
-		// The shard replays the result or refuses. Without a migration number, it also refuses for an arriving slot.
+		// The default shard only replays a stored result or refuses. The Place has no migration number, so the shard
+		// refuses even if the owner's slot is migrating to it.
 		p.oldKey = oldKeyChecking
 		add(Default, &command.Place{InOwnerSlot: true})
 	case p.inTwoShards(c, slot):

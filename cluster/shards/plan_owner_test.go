@@ -98,7 +98,7 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 		}
 	}
 
-	// This is the default shard's part from a router that doesn't know the level yet.
+	// Send the default shard what a router would send whose catalog doesn't have the new format level yet.
 	r, err := first.apply(ownersDeletion("after", owner))
 	must(t, err)
 	if r.GetOutcome() != command.Outcome_WRONG_SHARD {
@@ -147,7 +147,8 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAMigration(t *testing.T) {
 	}
 }
 
-// The source of a migration may have the result, unless it has refused the write during this very migration.
+// The source of a migration may have stored the result of an earlier attempt at a write. Only a refusal during the
+// current migration proves that it hasn't.
 func TestARefusalHoldsOnlyForItsMigration(t *testing.T) {
 	t.Parallel()
 	m := startHeldMigration(t, func(*node, string) {})

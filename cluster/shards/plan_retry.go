@@ -13,7 +13,8 @@ import "github.com/snipdb/snipdb/fsm/command"
 //  2. The document moves to shard B, and the batch commits there.
 //  3. A retry begins at A, and finds no redirect that leads to B.
 //
-// So before step 2 commits, the plan starts the route over. A then redirects the first operation, and stores that.
+// To prevent that, the plan starts the route over before it sends the batch to B. This time A redirects the first
+// operation itself, and so stores the redirect that a retry needs.
 
 // firstOperation is what a plan remembers of its first operation.
 type firstOperation struct {
@@ -35,7 +36,7 @@ type firstOperation struct {
 func (p *plan) restartFirstRoute(c *command.Catalog) (restarted bool) {
 	at := p.operations[0].route
 	if at == nil || c == nil || p.cmd.GetIdempotency() == nil {
-		return false // without a route, shards or a key, no retry follows redirects
+		return false // only a routed operation with an idempotency key, in a sharded cluster, needs stored redirects
 	}
 	if at.slot != p.first.slot {
 		// The route has changed since the last attempt. If the shard had accepted the first operation, a later one was

@@ -237,9 +237,9 @@ func (rt *router) handleWrongShard(
 		if err := rt.syncer.refreshAfterPause(ctx); err != nil {
 			return false, err
 		}
-		// Only the source of a migrating slot refuses with a migration number. A target that doesn't know of the
-		// migration yet refuses without one, and so may the shard of another operation. The plan keeps its number
-		// then, to save an attempt that the source would refuse again.
+		// Start the plan over, but keep the highest migration number from any refusal. Only the source of a migrating
+		// slot refuses with that number. A target that doesn't know of the migration yet refuses with 0, and so may the
+		// shard of another operation. Forgetting the number would cost an attempt that the source refuses again.
 		*p = plan{cmd: p.cmd, oldKey: p.oldKey, ownerLeavingIn: max(p.ownerLeavingIn, r.GetMove())}
 		return true, rt.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
@@ -331,7 +331,8 @@ func (rt *router) attempt(ctx context.Context, w contract.Write, p *plan, st *st
 	for i := range p.operations {
 		mutations[i], shardOfOp[i] = p.routed(catalog, i)
 		if at := p.operations[i].route; at != nil && at.redirect != nil && catalog.GetLevel() >= command.CatalogLevel {
-			// Not the redirect's own index, which in a transaction is that of the commit-record shard.
+			// Depend on the source's latest known log index. The redirect's own index won't do, because in a
+			// transaction it refers to the log of the commit-record shard.
 			source := shardOf(catalog, at.slot)
 			mutations[i].Place.After = &command.Position{Shard: source, Index: rt.client.knownIndex(source)}
 		}

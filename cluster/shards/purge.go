@@ -60,9 +60,9 @@ func (s *Shards) Layout(ctx context.Context) (Layout, error) {
 // ErrMigrating means that documents are moving between shards.
 var ErrMigrating = errors.New("documents are moving between shards: try again when `snipctl status` shows no move")
 
-// FenceIDIndex raises the migration number without moving a slot, and returns it. Each shard that applies the number
-// refuses to create a document with an id index entry from before, so entries without a document can then be deleted.
-// It returns 0 if the cluster has no id index.
+// FenceIDIndex raises the migration number without moving a slot, and returns the new number. A shard that has applied
+// the number refuses to create a document whose id index entry predates it. So older entries that have no document can
+// then be deleted safely. FenceIDIndex returns 0 if the cluster has no id index.
 func (s *Shards) FenceIDIndex(ctx context.Context) (move uint64, err error) {
 	if !s.catalog.several() {
 		return 0, nil

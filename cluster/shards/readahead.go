@@ -14,7 +14,8 @@ import (
 const (
 	// firstSnippets is how many snippets of a document are sent before they are requested. Most documents have no more.
 	firstSnippets = 16
-	// readAheadBytes limits a read-ahead. The requested snippets alone may nearly fill the response.
+	// readAheadBytes limits the size of a read-ahead. It is small, because the requested snippets alone may nearly fill
+	// the response.
 	readAheadBytes = 256 << 10
 	// snippetOverhead is about the size of a snippet without its text and vector, in bytes.
 	snippetOverhead = 256
@@ -22,8 +23,8 @@ const (
 
 // readAhead is the state of the read-ahead from one remote view.
 type readAhead struct {
-	// expected are the ids of the documents that haven't been fetched, in the order in which they will probably be read.
-	// Each is read ahead only once, which bounds the waste if the order is another.
+	// expected has the ids of the documents that haven't been fetched, in the order in which they will probably be
+	// read. Each document is read ahead at most once, which bounds the waste if the caller reads in a different order.
 	expected []string
 	// fetched has the first snippets of the documents of the last read-ahead, by id.
 	fetched map[string][]snippet.Snippet
@@ -35,7 +36,7 @@ func (rv *remoteView) expect(ids []string) {
 	rv.vectors = readAhead{expected: ids}
 }
 
-// expect tells each remote view which of the documents it has. Their locations must be set.
+// expect passes each id to the remote view of the shard that has the document. All ids must be in v.locations.
 func (v *view) expect(ids []string) {
 	byShard := map[string][]string{}
 	for _, id := range ids {
@@ -77,14 +78,14 @@ func (rv *remoteView) snippets(
 	return out.Snippets, nil
 }
 
-// keep stores the result of a read-ahead, which has snippets for the first of the ids.
+// keep stores the result of a read-ahead. snippets[i] belongs to ids[i], and snippets may be shorter than ids.
 func (a *readAhead) keep(ids []string, snippets [][]snippet.Snippet) {
 	n := min(len(ids), len(snippets))
 	*a = readAhead{fetched: make(map[string][]snippet.Snippet, n)}
 	for i, id := range ids[:n] {
 		a.fetched[id] = snippets[i]
 	}
-	if n > 0 { // a node of an older release ignores the ids, so it isn't sent them again
+	if n > 0 { // a node of an older release reads nothing ahead, so stop asking it
 		a.expected = ids[n:]
 	}
 }
@@ -106,7 +107,7 @@ func readFirstSnippets(
 		}
 		size += snippetsBytes(first)
 		if size > readAheadBytes {
-			if len(all) == 0 { // an empty result would look like that of an older release
+			if len(all) == 0 { // an empty result would mean that this node doesn't support read-ahead
 				all = append(all, nil)
 			}
 			break

@@ -82,7 +82,7 @@ type readRequest struct {
 	From    int  `json:"from,omitempty"`
 	Limit   int  `json:"limit,omitempty"`
 	Vectors bool `json:"vectors,omitempty"`
-	// Ahead are further documents, whose first snippets the response may have too: see readahead.go.
+	// Ahead has the ids of further documents whose first snippets the response may include: see readahead.go.
 	Ahead []string `json:"ahead,omitempty"`
 	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
 	Locate []string `json:"locate,omitempty"`
@@ -92,8 +92,9 @@ type readRequest struct {
 	Partial bool          `json:"partial,omitempty"`
 	List    *listRequest  `json:"list,omitempty"`
 	Count   *countRequest `json:"count,omitempty"`
-	// ListV2 and CountV2 replace List and Count for a query of which an older node would ignore a part (needsV2), so
-	// that a deletion would find too much. Such a node ignores these fields as a whole, and sends no result.
+	// ListV2 and CountV2 replace List and Count if the query uses newer features (needsV2). In List or Count, an older
+	// node would ignore the conditions that it doesn't know, and a deletion would then match too many documents. Such a
+	// node ignores the V2 fields entirely, and sends no result.
 	ListV2  *listRequest  `json:"list_v2,omitempty"`
 	CountV2 *countRequest `json:"count_v2,omitempty"`
 	// ListV3 and CountV3 do the same for a query with several owners (needsV3).
@@ -338,7 +339,7 @@ func (v *view) sumCounts(ctx context.Context, c *snippet.Collection, names []str
 		all.Embedded += part.Embedded
 		all.Expiring += part.Expiring
 		all.Next.Add(part.Next)
-		if part.Embedded > 0 { // no shard's old vectors may count as done
+		if part.Embedded > 0 { // while any shard has stale vectors, the total must show that too
 			all.StaleBelow = max(all.StaleBelow, part.StaleBelow)
 		}
 		if name == Default {
@@ -413,7 +414,8 @@ func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse,
 	if in.asksForRows() {
 		noMemory = chargeResponse(ctx, response)
 	}
-	if noMemory != nil { // skip the rows, but note the view, which the other node has pinned
+	// Skip the rows, but decode the view's id, because the other node has pinned that view until it is released.
+	if noMemory != nil {
 		into = &out.viewHead
 	}
 	if err := jsonv2.Unmarshal(response, into, responseOptions); err != nil {

@@ -8,11 +8,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Both sides of an RPC charge the rows that it carries. The serving node's memory comes from Options.MeterRead, and
-// whoever holds that sends no RPC. So a coordinator may wait for it while it holds memory itself.
+// The rows in an RPC's response count against the memory budgets of both nodes. The serving node reserves its memory
+// through Options.MeterRead, and a read that holds such a reservation never sends an RPC. So a coordinator can wait for
+// the serving node while it holds memory itself, without risk of a deadlock.
 
-// meterRead runs a read for an owner's request at another node. The read must be safe to repeat. Without an owner, it
-// waits as that node.
+// meterRead runs a read that another node has requested, within this node's memory budget. The read must be safe to
+// repeat. It queues for memory on behalf of owner, or of the calling node if owner is empty.
 func (cr *clusterReader) meterRead(ctx context.Context, owner fair.Owner, read func(context.Context) error) error {
 	if cr.o.MeterRead == nil {
 		return read(ctx)
@@ -20,18 +21,19 @@ func (cr *clusterReader) meterRead(ctx context.Context, owner fair.Owner, read f
 	return cr.o.MeterRead(fair.WithOwner(ctx, cmp.Or(owner, fair.OwnerOf(ctx))), read)
 }
 
-// chargeResponse charges a coordinator's request for a response with rows, and for what decoding it will take.
+// chargeResponse charges the coordinator's request for the memory of a response with rows, both encoded and decoded.
 func chargeResponse(ctx context.Context, response []byte) error {
 	return snippet.MeterOf(ctx).Charge(ctx, 2*len(response))
 }
 
-// asksForRows reports whether the response may be large. Other reads must not fail for lack of memory: a probe would
-// take that for a missing shard.
+// asksForRows reports whether the response may be large, and so must be charged to the memory budget. Other reads must
+// not fail for lack of memory, because a probe that failed this way would report the shard as missing.
 func (in *readRequest) asksForRows() bool {
 	return in.Limit > 0 || len(in.Locate) > 0 || in.list() != nil || in.Feed != nil
 }
 
-// repeatedMetadata returns the bytes of metadata that hits share in memory, and that a response repeats for each.
+// repeatedMetadata returns how many extra bytes of metadata the hits take once they are encoded. Hits of one document
+// share its metadata in memory, but a response has a copy for each hit.
 func repeatedMetadata(hits []snippet.Hit) (bytes int) {
 	seen := map[string]bool{}
 	for i := range hits {

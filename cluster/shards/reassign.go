@@ -229,8 +229,9 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 		p.reassignAll = true
 		return true
 	case afterDeletion && r.GetMove() == 0:
-		// reassignAll has not helped, so the plan doesn't know that the deletion covers the old document. A refusal
-		// with a migration number only sends the put on to a migration's target.
+		// The put was refused even with reassignAll, so the plan has missed that the earlier deletion covers the old
+		// document. A refusal with a migration number doesn't show that: it only sends the put on to the migration's
+		// target.
 		p.guessDeleted(o.clientOp)
 		return true
 	}

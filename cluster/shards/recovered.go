@@ -155,8 +155,8 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 		if !samePlacement(current, offered) {
 			return nil
 		}
-		// FenceIDIndex has raised the migration number, and no slot is in another shard. The other shards refuse a
-		// lower number, so a new fence takes the place of the lost one.
+		// The offered catalog has a higher migration number but the same placement of slots, so the restore has only
+		// lost a FenceIDIndex. The other shards refuse a catalog with a lower number, so raise the number again.
 		next := proto.CloneOf(current)
 		next.Version = version
 		next.Move = version

@@ -58,7 +58,7 @@ func (r *relay) serve(target string) {
 	}
 }
 
-// forgetConnections makes the open connections pass nothing any more, as a NAT does after its restart.
+// forgetConnections makes the open connections silently drop all data, as a NAT does after a restart.
 func (r *relay) forgetConnections() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -103,8 +103,8 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 	return response[end:], nil
 }
 
-// noteLeader remembers the leader that a node has named. If the node knows none, it may be cut off or hang on its disk
-// while the others have one, so the next write goes to another node.
+// noteLeader remembers the leader that the node from has named. A node that knows no leader is marked as failing, so
+// that the next write goes to another node. It may be cut off, or its disk may hang, while the others have a leader.
 func (r *remoteShard) noteLeader(from *command.Member, leader string) {
 	r.leader.Store(&leader)
 	if leader == "" {
@@ -127,7 +127,8 @@ func (r *remoteShard) candidates(route string) []*command.Member {
 	}
 	nodes = slices.Concat(nodes[first:], nodes[:first])
 	r.latencies.sort(nodes, route == routePropose)
-	// Reads probe with their own consistency: see measuredCall. Other RPCs have none, so they use the strictest.
+	// measuredCall starts the probes for a read, with the read's consistency level. Other RPCs have no such level, so
+	// their probes are linearizable.
 	if route != routeRead && route != routeSearch {
 		r.startProbes(r.latencies.inDoubt(nodes, nil), linearizable)
 	}
@@ -148,7 +149,7 @@ func (r *remoteShard) call(ctx context.Context, route string, body []byte, readO
 	return r.callInOrder(ctx, r.candidates(route), r.callNode, route, body, readOnly)
 }
 
-// callInOrder is call with the nodes and the way to reach each.
+// callInOrder is like call, but tries the given nodes in order, and uses send for each attempt.
 func (r *remoteShard) callInOrder(
 	ctx context.Context, nodes []*command.Member, send nodeCall, route string, body []byte, readOnly bool,
 ) (response []byte, node *command.Member, err error) {

@@ -12,8 +12,9 @@ import (
 // nodeCall sends one RPC to one node.
 type nodeCall func(ctx context.Context, n *command.Member, route string, body []byte) ([]byte, error)
 
-// measuredCall returns callNode for the first RPC of a read with consistency c, which tries the candidates in order.
-// It measures the nodes, and abandons one that fails a probe while a later candidate passes one.
+// measuredCall wraps callNode for the first RPC of a read with consistency c. The read tries the candidates in order.
+// The wrapper measures each node's latency, and cancels the RPC if its node fails a probe while a later candidate
+// passes a probe.
 func (r *remoteShard) measuredCall(candidates []*command.Member, c contract.Consistency) nodeCall {
 	if len(candidates) < 2 {
 		return r.callNode

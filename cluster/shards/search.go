@@ -154,7 +154,7 @@ type shardSearch struct {
 	position *readPosition
 	// model has made the vectors of that state; empty if it is unknown.
 	model string
-	// generation is that of the vectors; nil if there are none, or if the shard doesn't tell.
+	// generation is the generation of the shard's vectors. It is nil if the shard has no vectors, or doesn't report it.
 	generation *int64
 
 	// own is the open search if the shard is this node's.

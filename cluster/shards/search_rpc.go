@@ -55,7 +55,7 @@ func runStep(
 	return response, nil
 }
 
-// runPeerStep is runStep for a response that will be encoded.
+// runPeerStep is runStep for another node's search. It also charges for the metadata that encoding will duplicate.
 func runPeerStep(ctx context.Context, search LocalSearch, request *searchrpc.Request) (*searchrpc.Response, error) {
 	response, err := runStep(ctx, search, request)
 	if err != nil {
@@ -205,7 +205,8 @@ func (c searchClient) send(
 	if noMemory == nil {
 		return searchrpc.DecodeResponse(body)
 	}
-	// Only the response has the id of a new search, which nobody else would release.
+	// If this request has opened a search, the other node keeps it pinned. Only the response has the search's id, so
+	// decode the response anyway, and release the search.
 	if request.ID == 0 && request.Step != searchrpc.StepSearch {
 		response, err := searchrpc.DecodeResponse(body)
 		if err == nil && response.ID != 0 {

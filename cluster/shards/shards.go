@@ -45,8 +45,9 @@ type Options struct {
 	// CheckModel returns an error for clients if this node embeds a collection's queries with another model than the
 	// given one. It may be nil.
 	CheckModel func(ctx context.Context, collection, model string) error
-	// MeterRead runs a read for another node with a snippet.Meter, perhaps several times, and keeps its memory reserved
-	// until ctx ends. With nil, the memory of these reads has no bound.
+	// MeterRead runs a read that another node has requested, with a snippet.Meter in its context. It may call read
+	// several times, and keeps the read's memory reserved until ctx ends. If MeterRead is nil, such reads have no
+	// memory limit.
 	MeterRead func(ctx context.Context, read func(context.Context) error) error
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
@@ -155,7 +156,7 @@ func assemble(o Options) *Shards {
 		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, reads: reads, ids: ids,
 		writes: writes,
 	}
-	// The two exceptions, in which a part calls one that is built after it.
+	// A part usually calls only the parts that are built before it. These are the two exceptions.
 	syncer.migration = migration
 	ids.writes = writes
 

@@ -17,7 +17,7 @@ import (
 // returns CHUNKS_NEEDED. The router then stages the snippets in that shard, and repeats the put with a reference to
 // them. So a put that is redirected, replayed or fails its condition never sends its snippets.
 
-// routingBytes is the most that routing adds to a command, as command.Place with the name of a shard.
+// routingBytes is the most that a command grows when the router adds a command.Place, which may name a shard.
 const routingBytes = 256
 
 // staging has the snippets of one large put, and knows where they are staged.

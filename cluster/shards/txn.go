@@ -90,7 +90,7 @@ func (tx *transactions) runTxn(
 	// The coordinator sets claimed before it sends Commit, and this function sets it when it stops waiting. Whoever is
 	// first wins: if this function does, Commit is never sent and the outcome is certainly "not applied" (R1).
 	var claimed atomic.Bool
-	abandoned := make(chan struct{}) // closed if this function wins
+	abandoned := make(chan struct{}) // closed if this function sets claimed first
 	type outcome struct {
 		result *command.Result
 		err    error
@@ -198,8 +198,9 @@ func (tx *transactions) coordinate(
 // into commit. conflict is the result of a participant that has met a lock, or nil. After a conflict or an error, the
 // caller must abort; the error always means "not applied".
 //
-// If the transaction is abandoned meanwhile, the prepared parts are aborted at once, so that a participant that doesn't
-// respond keeps no other one locked. Their shards leave t.participants, because each Finish takes a whole log entry.
+// If the transaction is abandoned meanwhile, the prepared parts are aborted at once, so that their locks aren't held
+// while another participant fails to respond. The aborted shards are removed from t.participants, because a second
+// Finish would cost each of them another log entry.
 func (tx *transactions) prepare(
 	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
 	shardOfOp []string, abandoned <-chan struct{},

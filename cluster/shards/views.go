@@ -228,7 +228,7 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 		doc, err = v.Document(coll.ID, in.Document)
 	case out.Found.Document != nil: // send the first snippets along, which usually saves an RPC
 		out.Snippets, err = v.Snippets(ctx, coll.ID, out.Found.Document, 0, firstSnippets, in.Vectors)
-		if snippetsBytes(out.Snippets) > readAheadBytes { // the caller has reserved no memory for them
+		if snippetsBytes(out.Snippets) > readAheadBytes { // the caller has reserved no memory for these snippets
 			out.Snippets = nil
 		}
 	}

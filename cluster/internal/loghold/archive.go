@@ -2,21 +2,24 @@ package loghold
 
 import "cmp"
 
-// Archive is what a member knows of the schedule's store, so that it can name a gap while the store is away. Members
-// gossip all of it together, because the end of the archive alone would hide a gap before it.
+// Archive is what a member knows of the log archive in the backup schedule's store. It lets the member report a gap
+// while the store is unreachable. Members always exchange all fields together, because Archived alone would suggest
+// that no earlier entry is missing.
 type Archive struct {
 	// Archived is the last entry that is archived; 0: unknown.
 	Archived uint64 `json:"archived,omitempty"`
 	// UsableBackup is the index of the newest backup from which the shard can be restored; 0: unknown.
 	UsableBackup uint64 `json:"usable_backup,omitempty"`
-	// Losses counts how often the store has lost that backup. It is the epoch within which UsableBackup grows.
+	// Losses counts how often the store has lost its usable backup. It acts as an epoch: UsableBackup can only fall
+	// when Losses rises.
 	Losses uint64 `json:"backup_losses,omitempty"`
-	// GapFirst and GapLast span all gaps in the archive that this backup hasn't repaired; 0: none.
+	// GapFirst and GapLast span all gaps in the archive that end after UsableBackup. Both are 0 if there is none.
 	GapFirst uint64 `json:"gap_first,omitempty"`
 	GapLast  uint64 `json:"gap_last,omitempty"`
 }
 
-// Merge returns what both know together. Stale knowledge never opens a gap again, and never closes one.
+// Merge combines what two members know of the archive. If one side is stale, it neither brings back a gap that a backup
+// has repaired, nor hides a gap that is still open.
 func (a Archive) Merge(other Archive) (both Archive) {
 	both.Archived = max(a.Archived, other.Archived)
 	both.Losses = max(a.Losses, other.Losses)
@@ -43,13 +46,15 @@ func (h *Hold) NoteArchive(a Archive) {
 	}
 }
 
-// NoteArchived records that the archiver needs no entry up to an index. Note a gap before that index first.
+// NoteArchived records that the archiver has finished with the entries up to an index. If it has skipped some of them,
+// call NoteGap first.
 func (h *Hold) NoteArchived(index uint64) { h.NoteArchive(Archive{Archived: index}) }
 
 // NoteGap records that the archive has skipped some entries.
 func (h *Hold) NoteGap(first, last uint64) { h.NoteArchive(Archive{GapFirst: first, GapLast: last}) }
 
-// NoteUsableBackup records the index of a backup, which repairs the gaps before it, with its epoch: see Archive.Losses.
+// NoteUsableBackup records the index of a restorable backup. Gaps in the archive before that index no longer count.
+// losses is the backup's epoch: see Archive.Losses.
 func (h *Hold) NoteUsableBackup(index, losses uint64) {
 	h.NoteArchive(Archive{UsableBackup: index, Losses: losses})
 }

@@ -5,10 +5,12 @@
 //   - the other members;
 //   - a follower to which this node sends a snapshot.
 //
-// Every member holds its log, because any may be the next leader or archiver. Nothing is stored for that. A node asks
-// the others before it truncates, and a reader whose position it doesn't know holds the whole log.
+// Every member holds its log, because any member may be the next leader or archiver. The hold needs no stored state: a
+// node asks the others for their positions before it truncates, and keeps the whole log for a reader whose position is
+// unknown.
 //
-// The hold has a limit, so that a dead reader never stops writes. Beyond it, the oldest entries go.
+// The held log has a size limit, so that a dead reader can't fill the disk and stop writes. Beyond the limit, the
+// oldest entries are removed even if a reader needs them.
 package loghold
 
 import (
@@ -23,19 +25,21 @@ import (
 )
 
 const (
-	// minLimit is the limit for a database that is smaller. Beyond the database's size, a copy costs less than the log.
+	// The held log may grow to the size of the database, because beyond that, copying the database is cheaper than
+	// replaying the log. For a database smaller than minLimit, the log may still grow to minLimit bytes.
 	minLimit = 1 << 30
 	// maxEntries limits the log too, because each entry takes 20 bytes of memory.
 	maxEntries = 4 << 20
-	// A log that exceeds its limit loses one of so many parts, because each truncation copies that memory.
+	// A log that exceeds its limit is cut to 1/limitParts below the limit, that is, to 15/16 of it. The margin keeps
+	// truncations rare, because each one copies the log's index in memory.
 	limitParts = 16
 	// recheckInterval is how often the readers and the disk are checked while entries are held.
 	recheckInterval = time.Second
-	// warnInterval is how often the log says that the limit is reached.
+	// warnInterval is the least time between two warnings that the hold has reached its limit.
 	warnInterval = 10 * time.Minute
 )
 
-// Positions are what a member tells the others about readers that they can't see.
+// Positions tells the other members how much of the log this member's archiver and backups still need.
 type Positions struct {
 	Archive
 	// Pinned is the lowest index that is pinned on the member; 0: none.
@@ -51,9 +55,10 @@ type Member struct {
 // Options configure a Hold.
 type Options struct {
 	Log *raftlog.Log
-	// ForArchiver and ForMembers say whether these count as readers.
+	// ForArchiver keeps the entries that aren't archived yet. ForMembers keeps the entries that another member hasn't
+	// applied yet.
 	ForArchiver, ForMembers bool
-	// Members asks all other members.
+	// Members asks all other members for their positions.
 	Members func(context.Context) []Member
 	// DatabaseBytes returns the size of the state.
 	DatabaseBytes func() uint64
@@ -68,7 +73,7 @@ type Hold struct {
 	wake chan struct{}
 
 	mu sync.Mutex // guards the fields below
-	// obsolete is the last entry that only readers may still need.
+	// obsolete is the highest index passed to Allow. The entries up to it are kept only for the readers.
 	obsolete uint64
 	archive  Archive
 	pins     map[*pin]bool
@@ -89,7 +94,7 @@ type pin struct {
 	index uint64
 	// shared says that the other members keep their logs too.
 	shared bool
-	// until is when the pin expires; zero: when it is removed.
+	// until is when the pin expires. If it is zero, the pin lasts until it is removed.
 	until time.Time
 }
 
@@ -98,7 +103,8 @@ func New(o Options) *Hold {
 	return &Hold{o: o, wake: make(chan struct{}, 1), pins: map[*pin]bool{}}
 }
 
-// Allow lets the entries up to an index go once they are read. A snapshot must cover them. It doesn't block.
+// Allow permits the removal of the entries up to last, as soon as no reader needs them. A snapshot must cover these
+// entries. Allow doesn't block.
 func (h *Hold) Allow(last uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -149,9 +155,10 @@ func (h *Hold) Run(ctx context.Context) {
 	}
 }
 
-// Truncate removes the allowed entries that no reader needs or that exceed the limit. It reports whether any are left.
+// Truncate removes the entries that Allow has released, if no reader needs them or they exceed the limit. It reports
+// whether any released entries are still held.
 func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
-	// This is read before the readers' positions, so a reader that begins in between needs only later entries.
+	// Read obsolete before the readers' positions. A reader that starts in between needs only entries after it.
 	h.mu.Lock()
 	obsolete := h.obsolete
 	h.mu.Unlock()
@@ -165,7 +172,7 @@ func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
 		return false, err
 	}
 	needed = max(needed, first)
-	keepFrom := min(obsolete+1, last) // a follower's log may have lost its end since
+	keepFrom := min(obsolete+1, last) // a follower may have dropped the end of its log since Allow
 	if needed < keepFrom {
 		limit := h.limit()
 		if fit := min(h.o.Log.EntriesIn(limit), maxEntries); last+1-needed > fit {
@@ -211,7 +218,7 @@ func (h *Hold) slowest(members []Member) (position uint64, reader string) {
 	return position, reader
 }
 
-// removeExpiredPins needs h.mu.
+// removeExpiredPins deletes the pins that have expired. The caller holds h.mu.
 func (h *Hold) removeExpiredPins() {
 	for p := range h.pins {
 		if !p.until.IsZero() && time.Now().After(p.until) {

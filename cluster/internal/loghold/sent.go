@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// catchUpTime is how long the log is kept after an install, or as long as the install took if that is longer.
+// catchUpTime is how long the log is kept for a follower after it has installed a snapshot. If the install took longer
+// than catchUpTime, the log is kept for the duration of the install instead.
 const catchUpTime = time.Minute
 
-// sentSnapshot is a snapshot that is read to be sent. Raft closes it when the follower has installed it, or has failed
-// to.
+// sentSnapshot is the reader of a snapshot that is being sent to a follower. Raft closes it when the install has
+// succeeded or failed.
 type sentSnapshot struct {
 	io.ReadCloser
 	hold  *Hold

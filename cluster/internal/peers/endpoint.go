@@ -25,7 +25,7 @@ type Membership interface {
 	// AdmitCluster decides on a connection from a member of a cluster while
 	// this node is not a member of one.
 	AdmitCluster(id string) error
-	// AddressOf returns where a node is that was last known at an address, or an error if it must not be dialled.
+	// AddressOf returns a node's current address, given its last known one. It fails if the node must not be dialled.
 	AddressOf(node, known string) (string, error)
 }
 

@@ -68,8 +68,9 @@ const (
 	muxRoute = routePrefix + "lines"
 )
 
-// NewMultiplexer returns a Multiplexer for the endpoint's nodes. handlers serve the requests of other nodes, by
-// route. A handler's context ends once its response has been written, so it can hold memory for that until then.
+// NewMultiplexer returns a Multiplexer for the endpoint's nodes. handlers serve the requests of other nodes, by route.
+// A handler's context ends only once its response has been written, so the handler can tie the response's memory
+// reservation to the context.
 func (e *Endpoint) NewMultiplexer(handlers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
 	m := &Multiplexer{endpoint: e, handlers: handlers, jobs: make(chan func()), nodes: map[string]*muxPeer{}}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
@@ -240,7 +241,7 @@ func (m *Multiplexer) Disconnect(addr, node string) {
 	select {
 	case p.lock <- struct{}{}:
 	default:
-		return // a request is already dialling, or will meet the same silence
+		return // another request is already dialling, or will find the connection dead itself
 	}
 	old := p.conn
 	p.conn = nil
@@ -466,8 +467,8 @@ type frameWriter struct {
 
 	mu      sync.Mutex // guards what follows
 	waiting []byte
-	written []func() // to call when waiting has been written
-	writing bool     // write runs; stays true after a write has failed
+	written []func() // called once the bytes in waiting have been written
+	writing bool     // true while the method write runs, and forever after it has failed
 }
 
 func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {

@@ -1,5 +1,5 @@
-// Package poll has the timeout of short requests between nodes, which must give up soon on a silent node and yet
-// reach a far one.
+// Package poll provides the timeout for short requests between nodes. Such a request must give up quickly on a node
+// that doesn't respond, but allow enough time to connect to a distant node.
 package poll
 
 import (

@@ -18,7 +18,8 @@ func neighborFromProto(m *searchpb.Neighbor) snippet.Neighbor {
 	return snippet.Neighbor{Index: int(m.Index), Content: m.Content, Place: place}
 }
 
-// placeFromProto returns the place of a hit. A node of an older release sends none, so the heading stands in.
+// placeFromProto returns the page or slide of a hit. A node of an older release sends neither, so the place is then
+// derived from the snippet's metadata or heading.
 func placeFromProto(m *searchpb.Hit) snippet.Place {
 	sent := snippet.Place{Page: int(m.Page), Slide: int(m.Slide)}
 	return cmp.Or(sent, snippet.PlaceOf(m.Metadata, m.Content))

@@ -58,7 +58,7 @@ func (u *unigram) unknownID() int32         { return u.unknown }
 // segmentation is the best way found to tokenize a prefix of a word.
 type segmentation struct {
 	score float64
-	// id and length describe its last token; length is 0 while there is none.
+	// id and length describe the segmentation's last token. length is 0 until a segmentation has been found.
 	id     int32
 	length int
 }
