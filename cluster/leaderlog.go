@@ -60,7 +60,7 @@ func (l leaderLog) DeleteRange(first, last uint64) error {
 	if err != nil {
 		return err
 	}
-	// Two deletions happen at once. A range that reaches the end of the log has entries that conflict with the
+	// Delete immediately in two cases. A range that reaches the end of the log has entries that conflict with the
 	// leader's. And a log that an installed snapshot has superseded is of no use to any reader.
 	if _, superseded := l.snapshots.supersedesLog(); last >= newest || superseded {
 		return l.Log.DeleteRange(first, last)

@@ -290,7 +290,7 @@ func (g *reads) onReadIndex(ctx context.Context, _ *empty) (*readIndexResponse, 
 func (g *reads) record(r *round) {
 	g.catchUp.roundAnswered(r)
 	// A round during a snapshot install doesn't prove that the node has caught up, because the leader goes on
-	// committing entries until the install ends.
+	// committing entries during the rest of the install.
 	if g.replica.installing(g.state) != nil {
 		g.catchUp.restart()
 	}

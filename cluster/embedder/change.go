@@ -208,8 +208,8 @@ func (s *switcher) run(ctx context.Context) {
 	}
 }
 
-// step reads the shards' progress once, and proposes the next step of the change if one is due. Progress reports its
-// error as the reason why the switch waits.
+// step reads the shards' progress once, and proposes the next step of the change if one is due. If step fails,
+// Embedders.Progress reports the error as the reason why the switch waits.
 func (s *switcher) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()

@@ -151,8 +151,8 @@ func (e *Embedders) queryDuringChange(
 	ctx context.Context, m *model, c *snippet.Collection, text string,
 ) (snippet.Vector, error) {
 	outage := e.OldModelOutage(c)
-	// Drop the cached query vectors, so that all searches use words. A search by vector would miss the texts that were
-	// written during the outage.
+	// During an outage, drop the cached query vectors, so that all searches use words. A search by vector would miss
+	// the texts that were written since the outage began.
 	if outage != nil {
 		m.mu.Lock()
 		clear(m.cache)

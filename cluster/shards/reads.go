@@ -414,7 +414,8 @@ func (rv *remoteView) call(ctx context.Context, in *readRequest) (*readResponse,
 	if in.asksForRows() {
 		noMemory = chargeResponse(ctx, response)
 	}
-	// Skip the rows, but decode the view's id, because the other node has pinned that view until it is released.
+	// If there is no memory for the rows, skip them. Decode the view's id anyway, because the other node keeps that
+	// view pinned until it is released.
 	if noMemory != nil {
 		into = &out.viewHead
 	}

@@ -33,10 +33,11 @@
 // query names the heading.
 //
 // Facts (facts.go), if the search has both vectors and names one speaker. A fact is a snippet that isn't a turn. The
-// best fact that names the speaker moves to the top if it beats every hit before it. To beat a hit, the fact's cosine
-// with the vector without names must exceed 0.4 times the hit's cosine, both measured from the baseline of unrelated
-// texts. If the hit is at least as relevant as the fact, the hit must also be weak by that vector and not a good match
-// overall. A question about an event skips this step.
+// best fact that names the speaker moves ahead if it beats every hit before it. Other speakers' turns don't count,
+// except for statements (see Speaker below). To beat a hit, the fact's cosine with the vector without names must exceed
+// 0.4 times the hit's cosine, both measured from the baseline of unrelated texts. If the hit is at least as relevant as
+// the fact, the hit must also be weak by that vector and not a good match overall. A question about an event skips this
+// step.
 //
 // Time (time.go), if the search has recency or around, or the query has a date (understand.go). A snippet
 // that names the query's date counts as created on that date. The exception is a snippet that shares only the

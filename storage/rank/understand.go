@@ -24,8 +24,8 @@ type Clues struct {
 	// if the text has no date, or if there is no document.
 	FirstMs, LastMs *int64
 	// YearMs resolves a date without a year, such as "8 May": the date means its last occurrence up to YearMs. YearMs
-	// is chosen so that this is the latest occurrence on which documents were created (see findYear). It is nil if no
-	// occurrence has documents.
+	// is chosen so that this is the latest occurrence with documents from that date or the day after (see findYear). It
+	// is nil if no occurrence has documents.
 	YearMs *int64
 }
 

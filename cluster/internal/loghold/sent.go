@@ -7,7 +7,7 @@ import (
 )
 
 // catchUpTime is how long the log is kept for a follower after it has installed a snapshot. If the install took longer
-// than catchUpTime, the log is kept for the duration of the install instead.
+// than catchUpTime, the log is kept afterwards for as long as the install took.
 const catchUpTime = time.Minute
 
 // sentSnapshot is the reader of a snapshot that is being sent to a follower. Raft closes it when the install has

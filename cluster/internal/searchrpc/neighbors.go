@@ -19,7 +19,7 @@ func neighborFromProto(m *searchpb.Neighbor) snippet.Neighbor {
 }
 
 // placeFromProto returns the page or slide of a hit. A node of an older release sends neither, so the place is then
-// derived from the snippet's metadata or heading.
+// taken from the snippet's heading, if the document's metadata says that it is a PDF file or a presentation.
 func placeFromProto(m *searchpb.Hit) snippet.Place {
 	sent := snippet.Place{Page: int(m.Page), Slide: int(m.Slide)}
 	return cmp.Or(sent, snippet.PlaceOf(m.Metadata, m.Content))
