@@ -486,8 +486,9 @@ func (s *Store) CheckNewest(ctx context.Context, cluster string) error {
 	return nil
 }
 
-// Verify reads and checks the files and the archived log of all backups. It calls progress with the number of bytes
-// read so far. Log entries that were never archived don't count as damage: CheckGaps reports them.
+// Verify reads and checks the files and the archived log of all backups. It calls progress with the total size of the
+// files read so far, which excludes the log. Log entries that were never archived don't count as damage: CheckGaps
+// reports them.
 func (s *Store) Verify(ctx context.Context, progress func(done int64)) error {
 	all, err := s.List(ctx)
 	if err != nil {

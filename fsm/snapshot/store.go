@@ -341,7 +341,8 @@ func (s *Store) reap(keep string) {
 	}
 }
 
-// ids returns the ids of the snapshots in the store's directory. If the directory was removed, the list is empty.
+// ids returns the ids of the snapshots in the store's directory, except those that are still being written. If the
+// directory was removed, the list is empty.
 func (s *Store) ids() (ids []string, err error) {
 	entries, err := os.ReadDir(s.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {

@@ -12,8 +12,8 @@ import { isObject } from "./documents.js";
  */
 
 // Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a
-// new node whose shard isn't fully upgraded. The client must match the text, because the results of an import don't
-// report the refused field separately.
+// new node if the document's shard isn't fully upgraded. The client must match the text, because the results of an
+// import don't report the refused field separately.
 const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
 export const oldClusterWarning =
   "the cluster is too old to store when copies were last changed; they are stored without that time";

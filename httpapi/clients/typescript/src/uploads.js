@@ -71,8 +71,8 @@ export async function putFolder(scope, folder, options) {
   const stored = { documents: 0, files: new Map(), skipped: new Map() };
   /** @type {SnipdbError[]} */
   const errors = [];
-  /** @type {Map<string, string>} */
   // Maps a document's owner and id to the name of the file that it came from.
+  /** @type {Map<string, string>} */
   const fileOf = new Map();
   /** @type {OwnerIDs[]} */
   const written = [];

@@ -16,8 +16,9 @@ const firstPause = 50; // milliseconds between polls
 const maxPause = 1000;
 
 /**
- * Waits for the vectors of one call's documents. If the caller has set a timeout, it limits the total wait. Otherwise
- * the wait gives up once no new vector has arrived for the length of the default timeout.
+ * Waits for the vectors of one call's documents. If the caller has set a timeout, it limits each wait: putMany, for
+ * example, waits once per batch. Otherwise a wait gives up once no new vector has arrived for the length of the default
+ * timeout.
  */
 export class VectorWait {
   #scope;

@@ -440,9 +440,9 @@ class Calls(FactCalls, UploadCalls):
     def update(self, id: Id, change: Mapping[str, Any] | Callable[[Document], Any]) -> Steps[Document]:
         """Change parts of a document.
 
-        `change` is a mapping with any of "metadata", "title", "text", "vectors" and "expires_at". "metadata" is merged
-        into the stored metadata, and a None in it removes a field. A change without "text" or "vectors" takes a single
-        request, and the returned Document then has no texts.
+        `change` is a mapping with any of "metadata", "title", "text", "vectors" (and their "model") and "expires_at".
+        "metadata" is merged into the stored metadata, and a None in it removes a field. A mapping without "text" or
+        "vectors" takes a single request, and the returned Document then has no texts.
 
         `change` may also be a function that receives the document and returns such a mapping, or None to change
         nothing. The function is called again if somebody else changes the document concurrently. Only its return value

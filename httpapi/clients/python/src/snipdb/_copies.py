@@ -17,8 +17,8 @@ from ._data import parse_time
 from ._values import json_value
 
 # Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a new
-# node whose shard isn't fully upgraded. The client must match the text, because the results of an import don't report
-# the refused field separately.
+# node if the document's shard isn't fully upgraded. The client must match the text, because the results of an import
+# don't report the refused field separately.
 TIME_REFUSAL = re.compile(r'the field "(saved_at|renewed_at)" is unknown|(saved_at) needs all nodes')
 OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they are stored without that time"
 

@@ -31,9 +31,9 @@ class Owner(NamedTuple):
 class _PicklesTimes:
     """Pickles original_times as an argument of __new__, so that older clients can load the pickle.
 
-    They ignore the extra argument, but would fail on an unknown slot.
+    Older clients ignore the extra argument, but would fail on an unknown slot.
 
-    It is a base class, because a __new__ in Document would hide the constructor's signature.
+    This is a base class, because a __new__ in Document would hide the constructor's signature.
     """
 
     __slots__ = ()

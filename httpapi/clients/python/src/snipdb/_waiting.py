@@ -34,8 +34,8 @@ class _Portion:
 class VectorWait:
     """Waits for the vectors of one call's documents.
 
-    If the caller has set a timeout, it limits the total wait. Otherwise the wait gives up once no new vector has
-    arrived for the length of the default timeout.
+    If the caller has set a timeout, it limits each wait: put_many, for example, waits once per batch. Otherwise a wait
+    gives up once no new vector has arrived for the length of the default timeout.
     """
 
     def __init__(self, scope: Scope) -> None:
