@@ -180,8 +180,8 @@ func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 	}
 }
 
-// An upload without sync doesn't mark its rows. A later sync can tell them from an owner's own file of the same name
-// only if they were written in a batch for several owners.
+// A file's rows have no mark before its first upload with sync. That sync can tell them from an owner's own file of the
+// same name only if they were written in a batch for several owners.
 //
 //test:long
 func TestSyncAfterAnUploadWithoutSync(t *testing.T) {

@@ -549,7 +549,7 @@ func (im *importRun) readLine(body *bufio.Reader, account *budget.Account) ([]by
 		}
 		if account.Overdrawn() && deadline == nil {
 			// This line holds the overdraft, so all other large requests wait for this client. The rest of the line
-			// must therefore arrive within the timeout of an ordinary request.
+			// must therefore arrive within MaxTimeout, the longest time that any other body may take.
 			deadline = time.AfterFunc(im.x.s.opts.MaxTimeout, im.endSlowLine)
 			defer deadline.Stop()
 		}

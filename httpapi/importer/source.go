@@ -43,7 +43,8 @@ type Item struct {
 	Lines []int
 	// Exported is set if the document is a line of an export of snipdb.
 	Exported bool
-	// NullVector is set if the record's vector field is null or all zeros. Later records may still have vectors.
+	// NullVector is set if the record's vector field is null, or if its vector was left out because all its numbers are
+	// zero. Later records may still have vectors.
 	NullVector bool
 	// Err is set if this document could not be read. Others may follow.
 	Err error

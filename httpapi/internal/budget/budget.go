@@ -155,8 +155,8 @@ func (a *Account) reserve(ctx context.Context, n int64) error {
 	defer cancel()
 	switch {
 	case small && a.reserved == 0 && a.After != nil:
-		// This is the first charge of an import's line. It waits only for the shared capacity, or else successive lines
-		// would monopolize the overdraft. The wait can't deadlock, because the line holds no memory yet.
+		// This is the first reservation of an import's line. It waits only for the shared capacity, or else successive
+		// lines would monopolize the overdraft. The wait can't deadlock, because the line holds no memory yet.
 		return p.shared.Acquire(ctx, a.owner, n)
 	case small:
 		return a.awaitEither(ctx, n)

@@ -55,9 +55,10 @@ func (c *conditions) keep(doc *document) bool {
 	return inTime && c.filter.Matches(doc.Metadata)
 }
 
-// updatedSince and createdBefore return time bounds for a query that can't filter by saved_at. Because created_at <=
-// saved_at <= updated_at, a lower bound on saved_at also holds for updated_at, and an upper bound also holds for
-// created_at. keep checks the exact bounds afterwards.
+// updatedSince and createdBefore return time bounds for a query that can't filter by saved_at. Because
+// created_at <= saved_at <= updated_at, a lower bound on saved_at also holds for updated_at, and an upper bound also
+// holds for created_at. keep checks the exact bounds afterwards.
+// The exception is a document that was put with a created_at in the future: its saved_at is capped at updated_at.
 func (c *conditions) updatedSince() *wire.Time  { return cmp.Or(c.updated.From, c.saved.From) }
 func (c *conditions) createdBefore() *wire.Time { return cmp.Or(c.created.To, c.saved.To) }
 

@@ -84,7 +84,7 @@ func hasOldVectors(c *snippet.Collection) bool { return c.StaleBelow > 0 && c.Em
 // contract.ErrOtherModel. Otherwise it returns searchErr, which may be nil.
 func (s *Searcher) confirmModel(ctx context.Context, coll *snippet.Collection, searchErr error) error {
 	if errors.As(searchErr, new(*snippet.DimensionError)) {
-		// The vector fitted coll, so the stored vectors must be different.
+		// The vector fitted coll, so the search has met stored vectors of another model.
 		return fmt.Errorf("%w, which have another dimension", contract.ErrOtherModel)
 	}
 	if searchErr != nil {

@@ -17,7 +17,8 @@ import (
 // room wait in a queue, and the rest is refused immediately. Owners share both fairly.
 //
 // A slow client holds its permit for minutes, so a fair queue is not enough. There is also a reserve of
-// permits beyond the limit, for owners who hold few permits. A single busy owner can't use the reserve.
+// permits beyond the limit, for owners who hold few permits. An owner who holds all permits up to the limit gets
+// none of the reserve.
 //
 // A request that has waited longer than wait is refused, but at most one for each
 // request that is served: a refusal costs a large part of what a small write costs,
