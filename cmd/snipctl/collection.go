@@ -301,8 +301,8 @@ func (a *app) embeddingProgress(ctx context.Context, cl *client.Client, c *wire.
 	return parts[0]
 }
 
-// addShardProgress adds to all the figures that each leader knows only for its own shard. The other fields already
-// cover all shards.
+// addShardProgress adds one shard's figures to the totals in `all`. It adds only the fields that a leader knows for its
+// own shard alone, because the other fields already cover all shards.
 func addShardProgress(all, shard *wire.Embedding) {
 	all.PerSecond += shard.PerSecond
 	all.Stored += shard.Stored

@@ -135,7 +135,7 @@ func (a *app) ownCertificate() (checks []doctor.Check, usable bool) {
 }
 
 // accessAdvice returns advice for an error that shows that the node is running, but that a token or a certificate was
-// refused. For any other error, it returns the argument otherwise.
+// refused. For any other error, it returns the default advice in `otherwise`.
 func accessAdvice(err error, otherwise string) string {
 	switch code := client.CodeOf(err); {
 	case code == wire.CodeUnauthorized || code == wire.CodeForbidden:

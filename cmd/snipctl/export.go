@@ -175,7 +175,7 @@ func (a *app) exportToFile(
 	return sum, err
 }
 
-// withResumeAdvice adds advice on how to continue to the error of an export. file is "" for standard output.
+// withResumeAdvice extends the error of an export with advice on how to continue. file is "" for standard output.
 func withResumeAdvice(err error, sum client.ExportSummary, file string) error {
 	flags := resumePoint{ID: sum.LastID, Owner: sum.LastOwner}.flags()
 	_, outputFailed := errors.AsType[*fs.PathError](err)

@@ -32,7 +32,7 @@ func (p resumePoint) flags() string {
 	return flags
 }
 
-// findResumePoint finds where to continue a partial export: at the last document whose id equals the argument after. It
+// findResumePoint finds where to continue a partial export: at the last document whose id equals `after`. It
 // returns the zero value if the file has no document up to that id, so that nothing needs to be kept. It returns an
 // error if the file has earlier documents but not that id, because continuing could leave a gap.
 func findResumePoint(partial, after string) (found resumePoint, err error) {

@@ -112,7 +112,7 @@ func quotaBytes(snippets []wire.SnippetInput) (n int64) {
 }
 
 // undo restores the old version after a part has failed, or deletes the document if it was new. It changes nothing if
-// another writer has changed the texts. It always returns failure, wrapped with a note on whether the undo worked.
+// another writer has changed the texts. It returns the part's error, with a note on whether the undo worked.
 func (w *partWriter) undo(ctx context.Context, old storedVersion, failure error) error {
 	interrupted := ctx.Err() != nil
 	timeout := undoTimeout + time.Duration(importer.Item{Doc: old.doc}.Size()>>20)*undoTimePerMiB

@@ -117,7 +117,7 @@ func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
 	return out
 }
 
-// explainWriteError adds advice that a model can follow to the error of a write.
+// explainWriteError extends the error of a write with advice that a model can follow.
 func explainWriteError(err error) error {
 	if client.OutcomeUnknown(err) {
 		return fmt.Errorf("%w; it is safe to repeat this call", err)

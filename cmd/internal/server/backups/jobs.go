@@ -56,7 +56,7 @@ type jobRequest struct {
 // jobState is the response to every operation.
 type jobState struct {
 	BackupNode string `json:"backup_node,omitempty"` // for opNode
-	// AskInstead, lists the shard's other members. It is set in the response to opNode if the receiver can't reach a
+	// AskInstead lists the shard's other members. It is set in the response to opNode if the receiver can't reach a
 	// leader.
 	AskInstead []string `json:"ask_instead,omitempty"`
 	ID         string   `json:"id,omitempty"`

@@ -33,7 +33,7 @@ type Dir struct {
 	path string
 	lock *os.File
 	// user is the node's user. Close makes it the owner of the files that an offline command has created as root. If
-	// isNew is set, it also becomes the owner of the directory itself.
+	// isNew is set, that user also becomes the owner of the directory itself.
 	user  owner
 	isNew bool
 }

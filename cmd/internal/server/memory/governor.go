@@ -37,8 +37,8 @@ const (
 	// Above gatePercent, called the gate, the indexes are dropped from memory. If that isn't enough, writes are
 	// refused. The memory above the gate is headroom for bursts between two measurements.
 	gatePercent = 95
-	// Between gatePercent and gracePercent, a write waits up to graceTime for memory to be freed, instead of being
-	// refused at once.
+	// Between gatePercent and gracePercent, writes aren't refused at once: Low first waits up to graceTime for memory
+	// to be freed.
 	gracePercent = 98
 )
 
@@ -50,7 +50,7 @@ const (
 	minInterval = 50 * time.Millisecond
 	// reviewInterval is how often the caches may grow again, and the longest pause between two measurements.
 	reviewInterval = 10 * time.Second
-	// A write waits up to graceTime for memory to be freed, and checks again every gracePause. See gracePercent.
+	// Low waits up to graceTime for memory to be freed, and checks again every gracePause. See gracePercent.
 	graceTime, gracePause = 500 * time.Millisecond, 10 * time.Millisecond
 )
 

@@ -27,8 +27,8 @@ const (
 const (
 	// flushWait bounds the wait for a flush, which doesn't end on a full disk.
 	flushWait = 2 * time.Second
-	// These limit how often and how little is flushed, so that lasting memory pressure doesn't fill RocksDB's level 0
-	// with tiny files.
+	// These keep flushes from being too frequent or too small. Lasting memory pressure would otherwise fill RocksDB's
+	// level 0 with tiny files.
 	flushInterval = 10 * time.Second
 	minFlushBytes = 4 * mebibyte
 	// Once the caches haven't shrunk for calmTime, they may grow until the process reaches goPercent instead of

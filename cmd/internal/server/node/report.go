@@ -29,8 +29,8 @@ type reporter struct {
 	runner   probe.Runner
 }
 
-// Report runs the probes with the name only, or all probes if only is "". If store is set, it is probed instead of the
-// configured backup store.
+// Report runs all probes, unless the argument `only` selects probes by name. If store is set, it is probed instead of
+// the configured backup store.
 func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report, error) {
 	status, err := r.s.shards.Status(ctx, r.s.group.Status)
 	if err != nil {

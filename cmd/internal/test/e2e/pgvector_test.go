@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// pgvectorTable returns a table as CSV: first nulls rows without a vector, and then three rows with a vector. If
+// pgvectorTable returns a table as CSV: `nulls` rows without a vector, followed by three rows with a vector. If
 // dimensions is 32 and shift is 0, the vectors equal what modelServer computes for the rows' texts.
 func pgvectorTable(nulls, dimensions, shift int) string {
 	table := "id,content,who,metadata,embedding\n"

@@ -32,7 +32,7 @@ func TestUpgradeOfASyncedFolder(t *testing.T) {
 	f.Succeed("0 66 0 0")
 	f.Has("Note number", 90)
 
-	// The earlier release takes back the documents that the current version has marked.
+	// Syncing a partial copy marks documents as held back. The earlier release must still find them unchanged.
 	half := f.CopyTo("notes", foldertest.Below(30))
 	half.Run("0 60 0 0", "--sync", "--no-ignore")
 	f.ComeBack(half)
