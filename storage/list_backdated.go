@@ -30,8 +30,8 @@ func updateRows(d *snippet.Document) [2]timeRows {
 	return [2]timeRows{{listBackdated, listOwnerBackdated, d.UpdatedMs}, {listSaved, listOwnerSaved, d.SavedMs()}}
 }
 
-// moveUpdateRows updates the listings by last change when the document before becomes d. before is nil for a new
-// document, and d is nil for a deleted one.
+// moveUpdateRows updates the listings by last change for a changed document. before is its old version, and d its new
+// one. before is nil for a new document, and d is nil for a deleted one.
 func (b *Batch) moveUpdateRows(coll uint32, d, before *snippet.Document) {
 	var old, current [2]timeRows
 	if before != nil {

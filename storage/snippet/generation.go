@@ -38,7 +38,8 @@ type NextGeneration struct {
 	// there on that have an old vector from a client, and no new vector yet. The switch doesn't wait for Late to reach
 	// 0, because clients may never stop writing such snippets.
 	LateFrom, Late uint64
-	// Closings counts the attempts to switch. During an attempt, a text gets its new vector before its old one.
+	// Closings counts the attempts to switch. During an attempt, a text gets its new vector before its old one, so that
+	// Missing reaches 0 even under constant writes.
 	Closings uint64
 	// Confirmed allows the switch however many vectors are lost.
 	Confirmed bool
@@ -73,7 +74,8 @@ func (c *Collection) LatestEmbedder() string { return cmp.Or(c.Next.Embedder, c.
 // Retiring reports whether the vectors of a generation are being removed.
 func (c *Collection) Retiring() bool { return c.Retired.Space != 0 }
 
-// Waiting returns a copy of a changing collection that looks as if the waiting generation served already.
+// Waiting returns a copy of a changing collection that looks as if the waiting generation served already. With
+// the copy, code that embeds or searches the serving vectors works on the new vectors instead.
 func (c *Collection) Waiting() *Collection {
 	w := *c
 	w.Space = c.Next.Space
@@ -107,7 +109,7 @@ func (c *Collection) Identify(dimension int, model string) (waiting, known bool)
 	}
 	isNew := namesModel(model, c.Next.Model)
 	isOld := namesModel(model, c.Model)
-	// The old model's name isn't recorded, because clients supplied the old vectors. Assume that any name other than
+	// If clients supplied the old vectors, the old model's name isn't recorded. Then assume that any name other than
 	// the new model's means the old model.
 	if c.Model == "" && c.Next.Model != "" {
 		isOld = model != "" && !isNew

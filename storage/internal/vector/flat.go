@@ -26,7 +26,7 @@ import (
 type flatSegment struct {
 	codes []uint8
 	words []flatWord
-	// Every code in the segment belongs to the row from or a later one.
+	// from is a lower bound: no code in the segment belongs to an earlier row.
 	from Row
 }
 

@@ -52,7 +52,8 @@ type load struct {
 	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	missed   missedChanges
-	// largeOwner says that the set of a single owner is worth copying from the collection's spill file.
+	// largeOwner says that the set of a single owner is worth copying from the collection's spill file. It may be
+	// set after startLoad while Cache.mu is still held, because the load's goroutine begins by taking that lock.
 	largeOwner bool
 	// abandoned says that the set isn't wanted any more, for example because its collection was deleted or purged.
 	abandoned bool
@@ -157,8 +158,8 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.pageIn(set)
 }
 
-// cancelOwnerLoads ends the loads of a collection's single owners. Their reserved memory is released at once, so that it
-// doesn't keep out the collection's own rows or its index.
+// cancelOwnerLoads ends the loads of a collection's single owners. Their reserved memory is released at once, so that
+// it doesn't keep out the collection's own rows or its index.
 func (c *Cache) cancelOwnerLoads(coll uint32) {
 	for key, load := range c.loads {
 		if key.coll == coll && !key.all {

@@ -13,8 +13,8 @@ import (
 const chunksPerPart = 16
 
 // readOwnerWithFile loads one owner's vectors with the help of the collection's spill file. The returned set is
-// resident, and doesn't depend on the file. The error is errFileUseless if the file is missing, or if reading the
-// stored vectors is quicker.
+// resident, and doesn't depend on the file. The error is errFileUseless if the file is missing or damaged, or if
+// reading the stored vectors is quicker.
 func (c *Cache) readOwnerWithFile(ctx context.Context, v View, key setKey) (*ownedSet, error) {
 	file, dimension, err := openSpillFile(c.spillPath(key.coll))
 	if err != nil {

@@ -18,7 +18,7 @@ const (
 	storedReadCost = 32
 	// rowCopyCost is the cost of checking one of an owner's rows and copying it from the spill file.
 	rowCopyCost = 2
-	// headerRowsPerCost is how many rows can be skipped in the headers of the file's chunks for one unit.
+	// headerRowsPerCost is how many rows' entries in the chunk headers can be scanned at a cost of 1.
 	headerRowsPerCost = 4
 )
 
@@ -32,7 +32,8 @@ type missingSet struct {
 func (m missingSet) databaseCost() int64 { return m.vectors * storedReadCost }
 
 // fileCost estimates the cost of copying the set from the spill file of a collection with allVectors vectors. The file
-// doesn't name the owners, so the load reads the headers of all chunks. That pays from about 1 % of the collection.
+// doesn't name the owners, so the load reads the headers of all chunks. It is cheaper than databaseCost for an owner
+// with about 1 % of the collection or more.
 func (m missingSet) fileCost(allVectors int64) int64 {
 	return m.vectors*rowCopyCost + allVectors/headerRowsPerCost
 }
@@ -76,8 +77,8 @@ func (l *load) quickerThanDatabase(r Request) bool {
 // startMissing returns the loads of the missing sets, and starts the loads that aren't running. It returns nil if there
 // is no room for the sets.
 func (c *Cache) startMissing(missing []missingSet, r Request) (loads []*load) {
-	// A search needs all of its sets, so the first load reserves the memory for all. The largest set goes first, because
-	// its load holds the reservation longest.
+	// A search needs all of its sets, so the first load reserves the memory for all. The largest set goes first,
+	// because its load usually holds the reservation longest.
 	slices.SortFunc(missing, func(a, b missingSet) int { return cmp.Compare(b.vectors, a.vectors) })
 	var vectors int64
 	for _, m := range missing {

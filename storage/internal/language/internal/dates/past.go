@@ -92,8 +92,8 @@ func (t *text) countAgo(i int) int {
 // meansFinal reports whether the word "last" at i means "final" or "past", as in "last week of May" and "the last
 // week". Such a phrase doesn't name the previous calendar week.
 func (t *text) meansFinal(i int) bool {
-	// After a possessive, "last" means "final": "Ana's last week". The exceptions are "at Ana's last week" and "Where's
-	// last week's plan?"
+	// After a possessive, "last" means "final": "Ana's last week". The exceptions are "at Ana's last week" (at her
+	// home) and "Where's last week's plan?"
 	isOwned := t.key(i-1) == "s" && t.key(i-3) != "at" && t.key(i+2) != "s"
 	isHers := t.key(i-1) == "her" && t.isAny(i-2, "in", "during")
 	hasDeterminer := t.isAny(i-1, "the", "my", "your", "his", "its", "our", "their", "every", "very")

@@ -76,7 +76,8 @@ const maxGuessedWords = 32
 func isBeyondLatin1(r rune) bool { return r > unicode.MaxLatin1 }
 
 // Guess returns the language whose stop words occur most often in the query and the text together, or several languages
-// if they tie. The set is empty if no stop word occurs.
+// if they tie. The set is empty if no stop word occurs. Only the first maxGuessedWords words of each count, and most
+// capitalized words are ignored.
 func Guess(query, text string) (best Set) {
 	var votes [32]int // by the bit of each language
 	for _, s := range []string{query, text} {
@@ -129,8 +130,8 @@ func (l Set) capitalizesNouns() bool { return l&(langGerman|langEnglish) == lang
 var germanDeterminer = regexp.MustCompile(`(?i)^(d(er|ie|as|e[mns])|am|ans|beim|im|ins|vom|zu[mr]|` +
 	`([kmds]?ein|ihr|unser|eur|dies|welch|jed|all|viel)(e[mnrs]?)?)$`)
 
-// IsCommonNounAfter reports whether a capitalized word that follows the word before is a common noun rather than a
-// name. That is the case in German after a determiner, as in "der Termin".
+// IsCommonNounAfter reports whether a capitalized word is a common noun rather than a name, judging by the preceding
+// word. That is the case in German after a determiner, as in "der Termin".
 func (l Set) IsCommonNounAfter(before string) bool {
 	return l.capitalizesNouns() && germanDeterminer.MatchString(before)
 }

@@ -326,8 +326,8 @@ func (t Turn) isBareQuestion() bool {
 // addresses the person, as in "Lena, komm!"
 func (t Turn) Mentions(name string) bool {
 	// Commas around a name don't always mean that the person is addressed: "Patient: Ana, allergic to nuts" is a fact.
-	// So look for an address only in a full sentence by a named speaker. English needs no such test, because there
-	// Spoken distinguishes speech from facts.
+	// So look for an address only in a full sentence by a named speaker. In English text, every occurrence counts as a
+	// mention, because there Spoken distinguishes speech from facts.
 	mayAddress := t.Label != "" && !t.HasRole() && endsSentence(t.Said) && !langid.IsEnglish(t.Said)
 	for from, to := range occurrences(t.Said, name) {
 		if !mayAddress || !isAddress(t.Said[:from], t.Said[to:]) {
