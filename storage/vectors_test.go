@@ -527,7 +527,8 @@ func TestAStartReadsTheSpillFile(t *testing.T) {
 	wantIDs := idsOf(mustSearch(t, db, "c", among))
 	reopenVectors(db, func(*vectorcache.Options) {})
 	got := idsOf(mustSearch(t, db, "c", among))
-	if s := db.vectors.Stats(); !slices.Equal(got, wantIDs) || s.FromFile == 0 || s.FromFile+s.FromDatabase != documents/5 {
+	s := db.vectors.Stats()
+	if !slices.Equal(got, wantIDs) || s.FromFile == 0 || s.FromFile+s.FromDatabase != documents/5 {
 		t.Errorf("an owner finds %v, want %v: %+v", got, wantIDs, s)
 	}
 

@@ -114,7 +114,10 @@ func (c *Collection) Identify(dimension int, model string) (waiting, known bool)
 	if c.Model == "" && c.Next.Model != "" {
 		isOld = model != "" && !isNew
 	}
-	return isNew || !isOld, isOld != isNew
+	if isOld == isNew {
+		return true, false
+	}
+	return isNew, true
 }
 
 // namesModel reports whether the model name that a client sent refers to the recorded model. The rule must never

@@ -72,7 +72,7 @@ func (c *Chunk) offsetOf(extent *fileExtent, i int) int64 {
 	return extent.at + int64(i*c.recordBytes())
 }
 
-// mapped returns a map that has the records of a chunk.
+// mapped returns a memory map of the file that covers the records of a chunk.
 func (c *Chunk) mapped(extent *fileExtent) *mapping {
 	m := extent.mapped.Load()
 	if m == nil {

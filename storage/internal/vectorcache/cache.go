@@ -353,14 +353,12 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
 	var missing []missingSet
-	if r.Owners == nil {
-		missing = []missingSet{{all, r.Vectors}}
-	}
+	vectorsPerSnippet := r.vectorsPerSnippet()
 	for i, o := range r.Owners {
 		key := setKey{coll: r.Collection.VectorSpace(), owner: o}
 		switch set := c.use(key, r.Collection.Dimension); {
 		case set == nil:
-			missing = append(missing, missingSet{key, min(r.OwnerSnippets[i], r.Vectors)})
+			missing = append(missing, missingSet{key, int64(float64(r.OwnerSnippets[i]) * vectorsPerSnippet)})
 		case !set.knows(r.Index):
 			return nil, nil, ErrStale
 		default:
@@ -369,7 +367,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 			snapshot.Owners = append(snapshot.Owners, set.owners...)
 		}
 	}
-	if len(missing) == 0 {
+	if r.Owners != nil && len(missing) == 0 {
 		return snapshot, nil, nil
 	}
 	if c.ctx.Err() != nil {

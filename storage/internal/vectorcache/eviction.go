@@ -102,25 +102,28 @@ func (c *Cache) evictDownTo(target int64, before time.Time) {
 	}
 }
 
-// startLoadIfRoom starts a load that needs some bytes, or returns nil if there is no room. A whole collection that
-// doesn't fit is loaded into its spill file.
+// admitResident makes room for a set that needs some bytes to be resident, and reports whether it could.
+func (c *Cache) admitResident(need int64) bool {
+	if !c.mayBeResident(need) {
+		return false
+	}
+	// A set that is partly spilled anyway gives way to one that fits.
+	for e := c.lru.Back(); e != nil && c.used+need > c.loadLimit(); e = e.Prev() {
+		if set := e.Value.(*cachedSet); set.SpilledBytes() > 0 {
+			set.Spill(c.used + need - c.loadLimit())
+			c.account(set)
+		}
+	}
+	return c.admit(need)
+}
+
+// startLoadIfRoom starts the load of a whole collection that needs some bytes, or returns nil if there is no room. A
+// collection that doesn't fit into the memory is loaded into its spill file.
 func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64) *load {
-	if c.mayBeResident(need) {
-		// A set that is partly spilled anyway gives way to one that fits.
-		for e := c.lru.Back(); e != nil && c.used+need > c.loadLimit(); e = e.Prev() {
-			if set := e.Value.(*cachedSet); set.SpilledBytes() > 0 {
-				set.Spill(c.used + need - c.loadLimit())
-				c.account(set)
-			}
-		}
-		if c.admit(need) {
-			return c.startLoad(key, need, false)
-		}
+	if c.admitResident(need) {
+		return c.startLoad(key, need, false)
 	}
 	need = bytesIfSpilled(coll, need)
-	if !key.all { // only whole collections have spill files
-		return nil
-	}
 	if need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
 		return nil
 	}

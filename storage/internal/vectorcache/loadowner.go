@@ -30,9 +30,8 @@ func (c *Cache) readOwnerWithFile(ctx context.Context, v View, key setKey) (*own
 	if err != nil {
 		return nil, err
 	}
-	// Chunks are read whole. That doesn't pay if the file lacks most vectors, or has them thinly spread among others.
 	claimed := vectors - int64(len(wanted))
-	if claimed <= vectors/2 || int64(len(chunks))*vector.ChunkRows*rowCopyCost >= claimed*storedReadCost {
+	if claimed <= vectors/2 { // point reads of the missing vectors would be slower than a scan
 		return nil, errFileUseless
 	}
 	copied, err := inParallel(ctx, slices.Collect(slices.Chunk(chunks, chunksPerPart)),
@@ -76,7 +75,11 @@ func ownerDigests(ctx context.Context, v View, key setKey) (map[uint64]uint64, e
 
 // claimRows looks for the wanted vectors in the headers of a spill file. It claims their rows for owner number 0,
 // deletes them from wanted, and returns the chunks that have a claimed row.
+//
+// Chunks are read whole, which doesn't pay if the wanted rows are thinly spread among other owners' rows. The error is
+// then errFileUseless. That limit also bounds the memory of the returned chunks.
 func claimRows(ctx context.Context, file spillFile, dimension int, wanted map[uint64]uint64) ([]*vector.Chunk, error) {
+	mostChunks := len(wanted) * storedReadCost / (vector.ChunkRows * rowCopyCost)
 	var chunks []*vector.Chunk
 	for len(wanted) > 0 && ctx.Err() == nil {
 		// Each chunk gets a temporary set, so that the chunks of other owners don't stay in memory.
@@ -96,6 +99,9 @@ func claimRows(ctx context.Context, file spillFile, dimension int, wanted map[ui
 		}
 		if len(wanted) < before {
 			chunks = append(chunks, chunk)
+		}
+		if len(chunks) > mostChunks {
+			return nil, errFileUseless
 		}
 	}
 	return chunks, ctx.Err()

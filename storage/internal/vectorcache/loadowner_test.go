@@ -17,7 +17,8 @@ func withLargeOwner(t *testing.T) (*memoryDB, *snippet.Collection) {
 	c := db.embed("c", largeOwnerVectors, 1, 384)
 	var changes []Change
 	for i := range 9000 {
-		changes = append(changes, Change{Key: Key{owner(1 + i/20), c.NextSnippet}, Vector: randomVector(384, uint64(i))})
+		key := Key{owner(1 + i/20), c.NextSnippet}
+		changes = append(changes, Change{Key: key, Vector: randomVector(384, uint64(i))})
 		c.NextSnippet++
 	}
 	db.commit(c, changes)
@@ -121,5 +122,17 @@ func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 	defer db.mu.Unlock()
 	if copied := db.fromFile.Load() - before; copied > 0 || reserved > 0 || late.err != nil || len(db.sets) != 1 {
 		t.Errorf("%d rows copied, %d bytes reserved, %d sets, error %v", copied, reserved, len(db.sets), late.err)
+	}
+}
+
+func TestEachOwnersLoadReservesItsOwnMemory(t *testing.T) {
+	db := newDB(t)
+	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
+	r := requestOf(c, 0, 400_000, 300_000)
+	_, loads, _ := db.find(r)
+	for i, vectors := range r.OwnerSnippets {
+		if got := loads[i].bytes / vector.BytesPerVector(384); got != vectors || !loads[i].parallel {
+			t.Errorf("the load of %d vectors has memory for %d; parallel: %v", vectors, got, loads[i].parallel)
+		}
 	}
 }

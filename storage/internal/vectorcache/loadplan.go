@@ -1,11 +1,6 @@
 package vectorcache
 
-import (
-	"cmp"
-	"slices"
-
-	"github.com/snipdb/snipdb/storage/internal/vector"
-)
+import "github.com/snipdb/snipdb/storage/internal/vector"
 
 // Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
 // database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's rows are
@@ -22,10 +17,24 @@ const (
 	headerRowsPerCost = 4
 )
 
-// missingSet is a set that a search needs and the cache lacks, with an upper bound on the number of its vectors.
+// missingSet is an owner's set that a search needs and the cache lacks, with an estimate of its number of vectors.
 type missingSet struct {
 	key     setKey
 	vectors int64
+}
+
+// vectorsPerSnippet returns the share of the searched owners' snippets that have a vector.
+func (r Request) vectorsPerSnippet() float64 {
+	var snippets int64
+	for _, n := range r.OwnerSnippets {
+		snippets += n
+	}
+	return float64(r.Vectors) / float64(max(snippets, 1))
+}
+
+// residentBytes returns the memory of a resident set with some vectors of some owners.
+func (r Request) residentBytes(vectors, owners int64) int64 {
+	return vectors*vector.BytesPerVector(r.Collection.Dimension) + owners*bytesPerOwner
 }
 
 // databaseCost estimates the cost of reading the set's stored vectors.
@@ -41,8 +50,18 @@ func (m missingSet) fileCost(allVectors int64) int64 {
 // chooseLoads returns the loads that a search should wait for. The result is nil if there is no room for the missing
 // sets, so that the search has to read the stored vectors. The caller holds c.mu.
 func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
-	whole := c.loads[setKey{coll: r.Collection.VectorSpace(), all: true}]
-	if whole == nil || !whole.quickerThanDatabase(r) {
+	all := setKey{coll: r.Collection.VectorSpace(), all: true}
+	whole := c.loads[all]
+	if r.Owners == nil {
+		if whole == nil {
+			whole = c.startLoadIfRoom(all, r.Collection, r.residentBytes(r.Vectors, min(r.OwnerCount, r.Vectors)))
+		}
+		if whole == nil {
+			return nil
+		}
+		return []*load{whole}
+	}
+	if whole == nil || whole.abandoned || !whole.quickerThanDatabase(r) {
 		return c.startMissing(missing, r)
 	}
 	// The whole collection is on its way. Owners still get their own sets if that is quicker and there is room.
@@ -77,25 +96,21 @@ func (l *load) quickerThanDatabase(r Request) bool {
 // startMissing returns the loads of the missing sets, and starts the loads that aren't running. It returns nil if there
 // is no room for the sets.
 func (c *Cache) startMissing(missing []missingSet, r Request) (loads []*load) {
-	// A search needs all of its sets, so the first load reserves the memory for all. The largest set goes first,
-	// because its load usually holds the reservation longest.
-	slices.SortFunc(missing, func(a, b missingSet) int { return cmp.Compare(b.vectors, a.vectors) })
-	var vectors int64
+	// A search needs all of its sets, so no load starts unless there is room for all.
+	var need int64
 	for _, m := range missing {
 		if c.loads[m.key] == nil {
-			vectors = min(vectors+m.vectors, r.Vectors)
+			need += r.residentBytes(m.vectors, 1)
 		}
 	}
-	need := vectors*vector.BytesPerVector(r.Collection.Dimension) + min(r.OwnerCount, vectors)*bytesPerOwner
+	if need > 0 && !c.admitResident(need) {
+		return nil
+	}
 	for _, m := range missing {
 		load := c.loads[m.key]
 		if load == nil {
-			load = c.startLoadIfRoom(m.key, r.Collection, need)
-			if load == nil {
-				return nil
-			}
+			load = c.startLoad(m.key, r.residentBytes(m.vectors, 1), false)
 			load.largeOwner = m.fileCost(int64(r.Collection.Embedded)) < m.databaseCost()
-			need = 0
 		}
 		loads = append(loads, load)
 	}
