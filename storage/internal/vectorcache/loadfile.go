@@ -64,29 +64,56 @@ func readSpillFile(path string) (*fileContents, error) {
 	s.slots = make([]uint32, 1<<(64-s.shift))
 	for i, chunk := range s.Chunks() {
 		for row := range chunk.Len() {
-			if at, found := s.find(chunk.Number(row), s.digests[i][row]); !found {
-				s.slots[at] = uint32(vector.RowAt(i, row)) + 1
-			}
+			s.insert(vector.RowAt(i, row), chunk.Number(row), s.digests[i][row])
 		}
 	}
 	return s, nil
 }
 
-// find returns the slot that holds a vector or, if the vector isn't in the table, the free slot where it belongs.
-func (s *fileContents) find(number, sum uint64) (at uint64, found bool) {
+// home returns the first slot that a vector may have. Collisions are resolved by linear probing.
+func (s *fileContents) home(number, digest uint64) uint64 {
 	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
-	for at = (number + sum) * golden >> s.shift; s.slots[at] != 0; at = (at + 1) % uint64(len(s.slots)) {
-		chunk, row := s.rowIn(at)
-		if s.digests[chunk][row] == sum && s.Chunks()[chunk].Number(row) == number {
-			return at, true
-		}
-	}
-	return at, false
+	return (number + digest) * golden >> s.shift
 }
 
-// rowIn returns the row in a slot.
-func (s *fileContents) rowIn(slot uint64) (chunk, i int) {
-	return vector.Row(s.slots[slot] - 1).Split()
+func (s *fileContents) slotAfter(slot uint64) uint64 { return (slot + 1) & uint64(len(s.slots)-1) }
+
+// blindProbes is how many occupied slots insert passes without looking at their rows. Each look is a CPU cache miss,
+// and a few duplicates do no harm. Looking at the later slots keeps a vector that was stored very often from filling
+// a long run of slots.
+const blindProbes = 16
+
+// insert adds a row to the hash table.
+func (s *fileContents) insert(row vector.Row, number, digest uint64) {
+	slot := s.home(number, digest)
+	for probes := 0; s.slots[slot] != 0; probes++ {
+		if probes >= blindProbes && s.holds(vector.Row(s.slots[slot]-1), number, digest) {
+			return
+		}
+		slot = s.slotAfter(slot)
+	}
+	s.slots[slot] = uint32(row) + 1
+}
+
+// find returns a row that holds a vector. It tries the caller's guess first, because a lookup in the hash table costs
+// several CPU cache misses.
+func (s *fileContents) find(number, digest uint64, guess vector.Row) (_ vector.Row, found bool) {
+	if s.holds(guess, number, digest) {
+		return guess, true
+	}
+	for slot := s.home(number, digest); s.slots[slot] != 0; slot = s.slotAfter(slot) {
+		if row := vector.Row(s.slots[slot] - 1); s.holds(row, number, digest) {
+			return row, true
+		}
+	}
+	return 0, false
+}
+
+// holds reports whether a row exists, and holds the vector with a snippet number and a digest.
+func (s *fileContents) holds(row vector.Row, number, digest uint64) bool {
+	chunk, i := row.Split()
+	exists := chunk < len(s.digests) && i < len(s.digests[chunk])
+	return exists && s.digests[chunk][i] == digest && s.Chunks()[chunk].Number(i) == number
 }
 
 // errFileUseless means that reading all vectors from the database is quicker.
@@ -101,6 +128,7 @@ func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err 
 	parts, err := inParallel(c.ctx, scans, func(ctx context.Context, scan Scan[uint64]) (missing []Key, err error) {
 		var owner snippet.Owner // of the previous vector
 		var rows *ownerRows
+		var next vector.Row // the vectors of a document, and in a sorted file those of an owner, follow each other
 		for key, sum := range scan(ctx, &err) {
 			if rows == nil || key.Owner != owner {
 				owner = key.Owner
@@ -108,9 +136,10 @@ func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err 
 				rows = s.rowsOf(owner)
 				s.mu.Unlock()
 			}
-			if at, found := s.find(key.Number, sum); found {
-				chunk, row := s.rowIn(at)
-				s.Chunks()[chunk].Claim(row, rows.number)
+			if row, found := s.find(key.Number, sum, next); found {
+				chunk, i := row.Split()
+				s.Chunks()[chunk].Claim(i, rows.number)
+				next = row + 1
 				continue
 			}
 			missing = append(missing, key)

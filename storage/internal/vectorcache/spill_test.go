@@ -287,3 +287,22 @@ func TestRowsStayInTheFileWhileMemoryIsShort(t *testing.T) {
 		return spilled == 0
 	})
 }
+
+func TestAVectorThatIsOftenInTheFileIsLoadedOnce(t *testing.T) {
+	const documents, repeats = 9000, 2000
+	db := newDB(t)
+	c := db.embed("c", documents, 3, 8)
+	db.commit(c, slices.Repeat([]Change{{Key: Key{owner(1), 1}, Vector: randomVector(8, 1)}}, repeats))
+	db.embedMore(c, 2*minWriteRows, 3)
+	db.writeAll()
+	db.restart()
+
+	contents, err := readSpillFile(db.spillPath(c.ID))
+	must(t, err)
+	used := len(slices.DeleteFunc(contents.slots, func(slot uint32) bool { return slot == 0 }))
+	if contents.Len() < documents+repeats || used > contents.Len()-repeats+blindProbes {
+		t.Errorf("%d rows take %d slots", contents.Len(), used)
+	}
+	db.check(c, owner(1))
+	db.check(c)
+}
