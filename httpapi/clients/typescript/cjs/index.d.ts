@@ -22,7 +22,8 @@ export interface SnipdbOptions {
   timeout?: number;
   /**
    * Makes every unknown option a `TypeError`, which is recommended. By default, a call throws for a condition that it
-   * doesn't support, such as `where` in `get`. Other unknown options, such as `status`, are ignored with a warning.
+   * doesn't support, such as `where` in `get`. Most calls ignore other unknown options, such as `status`, with a
+   * warning.
    */
   strict?: boolean | undefined;
   /** Replaces the global `fetch`, for example to use a proxy. */
@@ -128,8 +129,8 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * `PutManyError` lists it after they are stored.
    *
    * If the collection was opened with an owner, a document that you have read is stored under the collection's owner,
-   * not under its previous owner. The same goes for `put` and `batch`. To choose another owner, set it yourself: `{
-   * ...doc, owner: ["user", "ben"] }`.
+   * not under its previous owner. The same goes for `put` and `batch`. To choose another owner, set it yourself:
+   * `{ ...doc, owner: ["user", "ben"] }`.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
