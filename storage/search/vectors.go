@@ -76,13 +76,13 @@ func (x *searcher) prepareVectors() error {
 	wholeCollection := x.knownOwners == nil // the approximate index can't be limited to the rows of some owners
 	x.approximate = allowed && wholeCollection && vectorcache.CanApproximate(x.coll)
 	request := vectorcache.Request{
-		Collection:    x.coll,
-		Owners:        x.knownOwners,
-		OwnerSnippets: x.textIndex.KnownSnippets,
-		Vectors:       x.counts.Embedded,
-		OwnerCount:    int64(len(x.knownOwners)),
-		Index:         x.view.Index(),
-		Approximate:   x.approximate,
+		Collection:   x.coll,
+		Owners:       x.knownOwners,
+		OwnerVectors: x.ownerVectors,
+		Vectors:      x.counts.Embedded,
+		OwnerCount:   int64(len(x.knownOwners)),
+		Index:        x.view.Index(),
+		Approximate:  x.approximate,
 	}
 	if wholeCollection {
 		request.OwnerCount = x.counts.Owners()
@@ -97,6 +97,16 @@ func (x *searcher) prepareVectors() error {
 			ByScore: x.quantized}
 	}
 	return nil
+}
+
+// ownerVectors returns the number of vectors that x.knownOwners[i] has. While the model changes, the text index counts
+// only the old model's vectors, so the result is an upper bound.
+func (x *searcher) ownerVectors(i int) int64 {
+	counts := x.textIndex.KnownCounts[i]
+	if x.coll.CountsLag() {
+		return min(counts.Snippets, int64(x.coll.Embedded))
+	}
+	return counts.Embedded
 }
 
 // cacheFailed reports whether an error says that the spill file is damaged. The search then goes on with the stored

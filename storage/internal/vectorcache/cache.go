@@ -296,8 +296,8 @@ type Request struct {
 	Collection *snippet.Collection
 	// Owners are the searched owners, each once; nil means the whole collection.
 	Owners []snippet.Owner
-	// OwnerSnippets has the number of snippets of each owner in Owners.
-	OwnerSnippets []int64
+	// OwnerVectors returns the number of vectors of Owners[i], or an upper bound.
+	OwnerVectors func(i int) int64
 	// Vectors is the number of the searched vectors. OwnerCount is an upper bound on the number of their owners.
 	Vectors, OwnerCount int64
 	// Index is the log index of the search's view.
@@ -353,12 +353,11 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
 	var missing []missingSet
-	vectorsPerSnippet := r.vectorsPerSnippet()
 	for i, o := range r.Owners {
 		key := setKey{coll: r.Collection.VectorSpace(), owner: o}
 		switch set := c.use(key, r.Collection.Dimension); {
 		case set == nil:
-			missing = append(missing, missingSet{key, int64(float64(r.OwnerSnippets[i]) * vectorsPerSnippet)})
+			missing = append(missing, missingSet{key, r.OwnerVectors(i)})
 		case !set.knows(r.Index):
 			return nil, nil, ErrStale
 		default:

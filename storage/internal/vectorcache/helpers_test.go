@@ -165,9 +165,7 @@ func (db *memoryDB) snapshot(c *snippet.Collection, owners ...snippet.Owner) (*S
 			}
 		}
 		r.OwnerCount = int64(len(seen))
-		for _, o := range owners {
-			r.OwnerSnippets = append(r.OwnerSnippets, seen[o])
-		}
+		r.OwnerVectors = func(i int) int64 { return seen[owners[i]] }
 		s, err := db.Get(db.tb.Context(), r)
 		if !errors.Is(err, ErrStale) {
 			must(db.tb, err)

@@ -81,7 +81,8 @@ func TestALargeOwnerWaitsForTheCollectionOnlyIfItsOwnSetDoesNotFit(t *testing.T)
 
 // requestOf returns a request for the owners first, first+1 and so on, which have the given numbers of vectors.
 func requestOf(c *snippet.Collection, first int, vectors ...int64) Request {
-	r := Request{Collection: c, OwnerSnippets: vectors, OwnerCount: int64(len(vectors))}
+	r := Request{Collection: c, OwnerCount: int64(len(vectors))}
+	r.OwnerVectors = func(i int) int64 { return vectors[i] }
 	for i, n := range vectors {
 		r.Owners = append(r.Owners, owner(first+i))
 		r.Vectors += n
@@ -128,9 +129,9 @@ func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 func TestEachOwnersLoadReservesItsOwnMemory(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
-	r := requestOf(c, 0, 400_000, 300_000)
-	_, loads, _ := db.find(r)
-	for i, vectors := range r.OwnerSnippets {
+	sizes := []int64{400_000, 300_000}
+	_, loads, _ := db.find(requestOf(c, 0, sizes...))
+	for i, vectors := range sizes {
 		if got := loads[i].bytes / vector.BytesPerVector(384); got != vectors || !loads[i].parallel {
 			t.Errorf("the load of %d vectors has memory for %d; parallel: %v", vectors, got, loads[i].parallel)
 		}

@@ -23,15 +23,6 @@ type missingSet struct {
 	vectors int64
 }
 
-// vectorsPerSnippet returns the share of the searched owners' snippets that have a vector.
-func (r Request) vectorsPerSnippet() float64 {
-	var snippets int64
-	for _, n := range r.OwnerSnippets {
-		snippets += n
-	}
-	return float64(r.Vectors) / float64(max(snippets, 1))
-}
-
 // residentBytes returns the memory of a resident set with some vectors of some owners.
 func (r Request) residentBytes(vectors, owners int64) int64 {
 	return vectors*vector.BytesPerVector(r.Collection.Dimension) + owners*bytesPerOwner

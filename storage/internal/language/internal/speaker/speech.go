@@ -42,7 +42,7 @@ func isTerminal(r rune) bool {
 }
 
 // endsSentence reports whether a text ends in a sentence's punctuation, unlike a value or a list. Thai has no such
-// punctuation, so any Thai text counts.
+// punctuation, so a text that ends in a Thai character counts too.
 func endsSentence(text string) bool {
 	last, _ := utf8.DecodeLastRuneInString(strings.TrimRightFunc(text, func(r rune) bool {
 		return unicode.In(r, unicode.White_Space, unicode.Quotation_Mark, unicode.So) // category So includes emoji
