@@ -37,7 +37,8 @@ func TestNoMoreIsCommittedThanTheLeaderSaid(t *testing.T) {
 		switch got := late.request; {
 		case raised != (c.after != none):
 			t.Errorf("%s: the request is %+v", c.name, got)
-		case raised && (got.LeaderCommitIndex != c.after || got.Term != 3 || got.PrevLogEntry != 8 || got.PrevLogTerm != 3 || len(got.Entries) > 0):
+		case raised && (got.LeaderCommitIndex != c.after || got.Term != 3),
+			raised && (got.PrevLogEntry != 8 || got.PrevLogTerm != 3 || len(got.Entries) > 0):
 			t.Errorf("%s: the request is %+v", c.name, got)
 		}
 		if late.raiseCommit(c.news) {
