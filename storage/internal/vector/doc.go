@@ -12,6 +12,7 @@
 //	view.go         the rows that a log index sees, and the lookup by snippet number
 //	spill.go        the rows in a spill file
 //	mapped.go       reading single rows from that file
+//	borrow.go       a set whose rows are in another set's file
 //	search.go       the exact search, with or without a filter
 //	codes.go        its first pass over 4-bit codes
 //	index.go        training and building the inverted lists

@@ -69,14 +69,22 @@ func (m *mapping) advise(from, to int64, advice int) {
 
 // offsetOf returns where the record of a row is in the file.
 func (c *Chunk) offsetOf(extent *fileExtent, i int) int64 {
+	if extent.offsets != nil {
+		return extent.offsets[i]
+	}
 	return extent.at + int64(i*c.recordBytes())
+}
+
+// endOf returns where the record of a row ends in the file.
+func (c *Chunk) endOf(extent *fileExtent, i int) int64 {
+	return c.offsetOf(extent, i) + int64(c.recordBytes())
 }
 
 // mapped returns a memory map of the file that covers the records of a chunk.
 func (c *Chunk) mapped(extent *fileExtent) *mapping {
 	m := extent.mapped.Load()
 	if m == nil {
-		m = extent.file.mapUpTo(c.offsetOf(extent, c.capacity()))
+		m = extent.file.mapUpTo(c.endOf(extent, c.capacity()-1))
 		extent.mapped.Store(m)
 	}
 	return m
@@ -87,7 +95,7 @@ func (c *Chunk) mapped(extent *fileExtent) *mapping {
 func (c *Chunk) releasePages() {
 	extent := c.inFile.Load()
 	if m := extent.mapped.Load(); m != nil {
-		m.advise(extent.at, c.offsetOf(extent, c.capacity()), unix.MADV_DONTNEED)
+		m.advise(extent.at, c.endOf(extent, c.capacity()-1), unix.MADV_DONTNEED)
 	}
 }
 
@@ -106,9 +114,13 @@ func (c *Chunk) prefetch(from, to int) {
 		return
 	}
 	extent := c.inFile.Load()
-	end := c.offsetOf(extent, to)
-	for at := c.offsetOf(extent, from); at < end; at += prefetchBytes {
-		c.mapped(extent).advise(at, min(at+prefetchBytes, end), unix.MADV_WILLNEED)
+	for from < to {
+		next := c.runEnd(extent, from, to)
+		end := c.endOf(extent, next-1)
+		for at := c.offsetOf(extent, from); at < end; at += prefetchBytes {
+			c.mapped(extent).advise(at, min(at+prefetchBytes, end), unix.MADV_WILLNEED)
+		}
+		from = next
 	}
 }
 

@@ -19,8 +19,8 @@ import (
 // Set has vectors, scalar-quantized to int8. Its rows are only appended: a deleted or replaced vector keeps its row,
 // with the time of its deletion, so that a View can show the set as of an earlier log index.
 //
-// To load a set, call Append, Copy, Join or AddSpilled, and finally BuildLookup. From then on only one goroutine at a
-// time, the writer, may call the set's methods, while any number of goroutines search views.
+// To load a set, call Append, Copy, Join, AddSpilled or Borrow, and finally BuildLookup. From then on only one
+// goroutine at a time, the writer, may call the set's methods, while any number of goroutines search views.
 type Set struct {
 	dim    int // of the rows, padded
 	chunks atomic.Pointer[[]*Chunk]

@@ -56,6 +56,8 @@ func (f *File) Discard() error { return errors.Join(f.Truncate(0), f.Close()) }
 type fileExtent struct {
 	file *File
 	at   int64
+	// offsets replaces at in a chunk of borrowed rows (borrow.go). It has the offset of each record, in ascending order.
+	offsets []int64
 	// mapped is nil until a search needs a row from the file.
 	mapped atomic.Pointer[mapping]
 }
@@ -161,21 +163,36 @@ func (s *Set) AddSpilled(f *File, at int64) (digests []uint64, end int64, err er
 	n := len(numbers)
 	c := newSpilledChunk(n, s.dim)
 	copy(c.numbers, numbers)
-	c.used.Store(int32(n))
 	at += int64(chunkHeaderBytes + n*rowHeaderBytes)
 	end = at + int64(n*c.recordBytes())
-	// The next chunk's header follows this chunk's last byte, so one read of the disk fetches both.
-	_ = unix.Fadvise(int(f.Fd()), end-1, 1+chunkHeaderBytes+ChunkRows*rowHeaderBytes, unix.FADV_WILLNEED)
+	f.prefetchHeader(end)
+	if n == ChunkRows { // the next chunks are probably full too, which says where their headers are
+		f.prefetchHeader(end + headersAhead*(chunkHeaderBytes+ChunkRows*FileBytesPerVector(s.dim)))
+	}
 	if _, err := f.ReadAt(make([]byte, 1), end-1); err != nil { // the file is truncated
 		return nil, 0, err
 	}
-	c.inFile.Store(&fileExtent{file: f, at: at})
+	s.addSpilledChunk(c, &fileExtent{file: f, at: at})
+	return digests, end, nil
+}
+
+// headersAhead is how many chunk headers a load has the disk read in parallel.
+const headersAhead = 8
+
+// prefetchHeader starts to read the header of the chunk at an offset, together with the last byte of the chunk before.
+func (f *File) prefetchHeader(at int64) {
+	_ = unix.Fadvise(int(f.Fd()), at-1, 1+chunkHeaderBytes+ChunkRows*rowHeaderBytes, unix.FADV_WILLNEED) // only a hint
+}
+
+// addSpilledChunk adds a full chunk whose rows are only in a file.
+func (s *Set) addSpilledChunk(c *Chunk, extent *fileExtent) {
+	c.used.Store(int32(c.capacity()))
+	c.inFile.Store(extent)
 	s.chunks.Store(new(append(s.Chunks(), c)))
-	s.rows += n
-	s.size += int64(n) * bookkeepingBytes
+	s.rows += c.Len()
+	s.size += int64(c.Len()) * bookkeepingBytes
 	s.written++
 	s.spilled++
-	return digests, end, nil
 }
 
 // digests returns the XXH64 of the chunk's stored vectors. They are zero if the file is damaged.

@@ -296,7 +296,7 @@ type Request struct {
 	Collection *snippet.Collection
 	// Owners are the searched owners, each once; nil means the whole collection.
 	Owners []snippet.Owner
-	// OwnerVectors returns the number of vectors of Owners[i], or an upper bound.
+	// OwnerVectors returns the number of vectors of Owners[i], or an upper bound. It is required with Owners.
 	OwnerVectors func(i int) int64
 	// Vectors is the number of the searched vectors. OwnerCount is an upper bound on the number of their owners.
 	Vectors, OwnerCount int64
@@ -390,11 +390,10 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
-		// Only searches that name owners gain from a rewrite, so only they start one. If the set is still waiting for
-		// its index, the build goes first: a rewrite cancels the build, so under steady writes the index might never be
-		// finished.
+		// Searches that name owners gain from a rewrite. If the set is still waiting for its index, the build goes
+		// first: a rewrite cancels the build, so under steady writes the index might never be finished.
 		awaitsIndex := set.index == nil && set.stopIndexing != nil
-		if set.scattered() && !awaitsIndex {
+		if set.scattered(rowsPerExtraSpan) && !awaitsIndex {
 			c.startRewrite(set)
 		}
 		return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}

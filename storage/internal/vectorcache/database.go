@@ -4,10 +4,12 @@
 //
 //	cache.go     commits, and the snapshots that searches take
 //	owners.go    the rows of each owner
+//	warm.go      loading all collections after a start
 //	loadplan.go  which loads a search waits for
 //	load.go      loading a set from the database
 //	loadfile.go  loading a set with the help of its spill file
-//	loadowner.go loading one large owner from the spill file
+//	fileindex.go finding the rows of that file
+//	loadowner.go lending that file to the loads of large owners
 //	catchup.go   the commits that a load has missed
 //	spill.go     writing and removing the spill files
 //	rewrite.go   sorting a spill file by owner

@@ -172,6 +172,9 @@ func (c *Cache) pageIn(set *cachedSet) {
 
 // mayPageIn reports whether a set has a spilled chunk, and there is room for it.
 func (c *Cache) mayPageIn(set *cachedSet) bool {
+	if set.borrowed != nil {
+		return false
+	}
 	chunk, bytes := set.NextSpilled()
 	if chunk == nil || c.sets[set.setKey] != set || set.file.damaged() || !c.mayBeResident(bytes) {
 		return false
@@ -194,6 +197,12 @@ func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3
 // set meanwhile, if it is intact and there is room for both.
 func (c *Cache) reloadIfNeeded(set *cachedSet) {
 	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
+		return
+	}
+	if set.borrowed != nil { // the collection's set will soon replace this one, so deleted rows don't matter
+		if set.borrowed.Damaged() {
+			c.remove(set)
+		}
 		return
 	}
 	damaged := set.file.damaged()

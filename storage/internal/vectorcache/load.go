@@ -1,20 +1,16 @@
 package vectorcache
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
 	"runtime"
-	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -47,14 +43,15 @@ type load struct {
 	inherited indexState
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
 	replacedBytes int64
-	// withoutFile says that the load reads all stored vectors, because no spill file helps.
-	withoutFile atomic.Bool
+	// lender offers the spill file of a whole collection to the loads of its owners.
+	lender *lender
 	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	missed   missedChanges
-	// largeOwner says that the set of a single owner is worth copying from the collection's spill file. It may be
+	// borrowsFrom and dimension are set if the load of a single owner borrows the collection's spill file. They may be
 	// set after startLoad while Cache.mu is still held, because the load's goroutine begins by taking that lock.
-	largeOwner bool
+	borrowsFrom *lender
+	dimension   int
 	// abandoned says that the set isn't wanted any more, for example because its collection was deleted or purged.
 	abandoned bool
 	// cancel ends the load of a single owner early.
@@ -65,6 +62,7 @@ type load struct {
 
 func newLoad(bytes int64, spilled bool) *load {
 	l := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
+	l.lender = newLender()
 	l.parallel = bytes >= splitBytes
 	l.markSlow = sync.OnceFunc(func() { close(l.slow) })
 	return l
@@ -84,6 +82,9 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 		defer c.mu.Unlock()
 		delete(c.loads, key)
 		c.used -= load.bytes
+		if key.all {
+			c.endLoans(key.coll)
+		}
 		// None of these cases is an error for searches. After a purge or a cancelled load, the waiting searches retry.
 		// After a failed rewrite, the old set still serves.
 		if errors.Is(err, errPurged) || ctx.Err() != nil || load.copying {
@@ -158,86 +159,22 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.pageIn(set)
 }
 
-// cancelOwnerLoads ends the loads of a collection's single owners. Their reserved memory is released at once, so that
-// it doesn't keep out the collection's own rows or its index.
+// cancelOwnerLoads ends the loads of a collection's single owners.
 func (c *Cache) cancelOwnerLoads(coll uint32) {
 	for key, load := range c.loads {
 		if key.coll == coll && !key.all {
-			load.abandoned = true
-			load.cancel()
-			c.used -= load.bytes
-			load.bytes = 0
+			c.cancelLoad(load)
 		}
 	}
 }
 
-// Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
-// soon. Then it calls done. It also starts the goroutines that write the spill files and drop unused codes.
-func (c *Cache) Warm(colls []snippet.Collection, done func()) {
-	c.sweep(colls)
-	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
-	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
-	c.mu.Lock()
-	c.warming = uint64(len(colls))
-	c.mu.Unlock()
-	c.background.Go(func() {
-		for i := range colls {
-			c.warmOne(&colls[i])
-		}
-		c.warmIndexes(colls)
-		done()
-	})
-	c.background.Go(c.writeFiles)
-	c.background.Go(c.expireCodes)
-}
-
-// warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
-func (c *Cache) warmOne(coll *snippet.Collection) {
-	key := setKey{coll: coll.VectorSpace(), all: true}
-	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	load := c.loads[key]
-	if !c.cachedOrLoading(key) && c.ctx.Err() == nil {
-		switch {
-		case c.used+bytes <= c.loadLimit() && c.mayBeResident(bytes):
-			load = c.startLoad(key, bytes, false)
-		case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
-			load = c.startLoad(key, bytesIfSpilled(coll, bytes), true)
-		}
-	}
-	for load != nil && !load.copying { // during a rewrite, the old set serves
-		c.mu.Unlock()
-		<-load.done // a search that needs the vectors reports the error
-		c.mu.Lock()
-		if set := c.sets[key]; set != nil && set.pagingIn != nil {
-			pagingIn := set.pagingIn
-			c.mu.Unlock()
-			<-pagingIn
-			c.mu.Lock()
-		}
-		load = c.loads[key] // there is another load if the spill file is damaged
-	}
-	c.warming--
-}
-
-// warmIndexes starts to build the indexes of the collections whose searches are approximate by default.
-func (c *Cache) warmIndexes(colls []snippet.Collection) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := range colls {
-		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
-		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
-			set.indexWanted = true
-			// If a set doesn't fit, its rows have filled the memory by now. Spill some of them, because the index
-			// speeds up searches more than resident rows do.
-			if set.SpilledChunks() > 0 && set.index == nil && c.mayIndex(set) {
-				need, _ := c.indexSize(set)
-				c.spillForIndex(set, need)
-			}
-			c.maintainIndex(set, false)
-		}
-	}
+// cancelLoad ends the load of a single owner. Its reserved memory is released at once, so that it doesn't keep out the
+// collection's own rows or its index.
+func (c *Cache) cancelLoad(load *load) {
+	load.abandoned = true
+	load.cancel()
+	c.used -= load.bytes
+	load.bytes = 0
 }
 
 // read reads a set, and returns the log index whose state the set reflects. The changes of all later commits are in
@@ -277,8 +214,8 @@ func (c *Cache) readView(ctx context.Context, key setKey, load *load) (*ownedSet
 	switch {
 	case key.all:
 		set, err = c.readWithFile(v, key.coll, load)
-	case load.largeOwner:
-		set, err = c.readOwnerWithFile(ctx, v, key)
+	case load.borrowsFrom != nil:
+		set, err = c.borrowOwner(ctx, v, key, load)
 	default:
 		err = errFileUseless
 	}
@@ -293,7 +230,7 @@ func (c *Cache) readView(ctx context.Context, key setKey, load *load) (*ownedSet
 
 // readDatabase reads all vectors of a set from the database.
 func (c *Cache) readDatabase(ctx context.Context, v View, key setKey, load *load) (_ *ownedSet, err error) {
-	load.withoutFile.Store(true)
+	load.lender.offer(nil)
 	all := newOwnedSet(0)
 	if load.spilled {
 		// The set doesn't fit into the memory, so each piece goes to the spill file before the next one is read.

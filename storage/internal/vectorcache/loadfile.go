@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"math/bits"
 	"os"
 	"slices"
 	"sync"
@@ -14,14 +13,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// fileContents is a set that is being loaded from a spill file. It finds rows by snippet number and digest.
+// fileContents is a set that is being loaded from a spill file.
 type fileContents struct {
 	*ownedSet
-	// digests has the XXH64 of the vectors, by chunk.
-	digests [][]uint64
-	// slots is a hash table of length 1 << (64 - shift). A slot has a row plus one, or 0 if it is free.
-	slots []uint32
-	shift int
+	index *fileIndex
 	mu    sync.Mutex // guards the owners
 }
 
@@ -52,68 +47,17 @@ func readSpillFile(path string) (*fileContents, error) {
 	}
 	s := &fileContents{ownedSet: newOwnedSet(dimension)}
 	s.file = file
+	var all [][]uint64
 	for {
 		digests, end, err := s.AddSpilled(s.file.File, s.file.end)
 		if err != nil {
 			break // the end of the file, or of its intact part
 		}
 		s.file.end = end
-		s.digests = append(s.digests, digests)
+		all = append(all, digests)
 	}
-	s.shift = 64 - bits.Len(uint(s.Len()+s.Len()/2+1))
-	s.slots = make([]uint32, 1<<(64-s.shift))
-	for i, chunk := range s.Chunks() {
-		for row := range chunk.Len() {
-			s.insert(vector.RowAt(i, row), chunk.Number(row), s.digests[i][row])
-		}
-	}
+	s.index = newFileIndex(s.ownedSet, all)
 	return s, nil
-}
-
-// home returns the first slot that a vector may have. Collisions are resolved by linear probing.
-func (s *fileContents) home(number, digest uint64) uint64 {
-	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
-	return (number + digest) * golden >> s.shift
-}
-
-func (s *fileContents) slotAfter(slot uint64) uint64 { return (slot + 1) & uint64(len(s.slots)-1) }
-
-// blindProbes is how many occupied slots insert passes without looking at their rows. Each look is a CPU cache miss,
-// and a few duplicates do no harm. Looking at the later slots keeps a vector that was stored very often from filling
-// a long run of slots.
-const blindProbes = 16
-
-// insert adds a row to the hash table.
-func (s *fileContents) insert(row vector.Row, number, digest uint64) {
-	slot := s.home(number, digest)
-	for probes := 0; s.slots[slot] != 0; probes++ {
-		if probes >= blindProbes && s.holds(vector.Row(s.slots[slot]-1), number, digest) {
-			return
-		}
-		slot = s.slotAfter(slot)
-	}
-	s.slots[slot] = uint32(row) + 1
-}
-
-// find returns a row that holds a vector. It tries the caller's guess first, because a lookup in the hash table costs
-// several CPU cache misses.
-func (s *fileContents) find(number, digest uint64, guess vector.Row) (_ vector.Row, found bool) {
-	if s.holds(guess, number, digest) {
-		return guess, true
-	}
-	for slot := s.home(number, digest); s.slots[slot] != 0; slot = s.slotAfter(slot) {
-		if row := vector.Row(s.slots[slot] - 1); s.holds(row, number, digest) {
-			return row, true
-		}
-	}
-	return 0, false
-}
-
-// holds reports whether a row exists, and holds the vector with a snippet number and a digest.
-func (s *fileContents) holds(row vector.Row, number, digest uint64) bool {
-	chunk, i := row.Split()
-	exists := chunk < len(s.digests) && i < len(s.digests[chunk])
-	return exists && s.digests[chunk][i] == digest && s.Chunks()[chunk].Number(i) == number
 }
 
 // errFileUseless means that reading all vectors from the database is quicker.
@@ -136,7 +80,7 @@ func (s *fileContents) match(c *Cache, v View, coll uint32) (missing []Key, err 
 				rows = s.rowsOf(owner)
 				s.mu.Unlock()
 			}
-			if row, found := s.find(key.Number, sum, next); found {
+			if row, found := s.index.find(key.Number, sum, next); found {
 				chunk, i := row.Split()
 				s.Chunks()[chunk].Claim(i, rows.number)
 				next = row + 1
@@ -208,6 +152,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	if err != nil {
 		return nil, errFileUseless // there is no file yet, or it can't be read
 	}
+	load.lender.offer(s.index)
 	missing, err := s.match(c, v, coll)
 	if err != nil {
 		return nil, err

@@ -2,123 +2,167 @@ package vectorcache
 
 import (
 	"context"
-	"maps"
-	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// chunksPerPart is how many chunks one goroutine copies at a time.
-const chunksPerPart = 16
+// The load of a whole collection first indexes the spill file, and then spends much longer on checking all rows against
+// the database. Meanwhile, it lends the file to the loads of large owners. Such a load checks only its owner's rows,
+// and leaves them in the file (vector.Set.Borrow). So many owners can load at once, in little memory.
 
-// readOwnerWithFile loads one owner's vectors with the help of the collection's spill file. The returned set is
-// resident, and doesn't depend on the file. The error is errFileUseless if the file is missing or damaged, or if
-// reading the stored vectors is quicker.
-func (c *Cache) readOwnerWithFile(ctx context.Context, v View, key setKey) (*ownedSet, error) {
-	file, dimension, err := openSpillFile(c.spillPath(key.coll))
-	if err != nil {
-		return nil, errFileUseless
-	}
-	defer file.Close()
-	wanted, err := ownerDigests(ctx, v, key)
-	if err != nil {
-		return nil, err
-	}
-	vectors := int64(len(wanted))
-	chunks, err := claimRows(ctx, file, dimension, wanted)
-	if err != nil {
-		return nil, err
-	}
-	claimed := vectors - int64(len(wanted))
-	if claimed <= vectors/2 { // point reads of the missing vectors would be slower than a scan
-		return nil, errFileUseless
-	}
-	copied, err := inParallel(ctx, slices.Collect(slices.Chunk(chunks, chunksPerPart)),
-		func(ctx context.Context, chunks []*vector.Chunk) (*ownedSet, error) {
-			return copyOwner(ctx, chunks, dimension, key.owner)
-		})
-	if err != nil {
-		return nil, err
-	}
-
-	var missing []Key
-	for _, number := range slices.Sorted(maps.Keys(wanted)) {
-		missing = append(missing, Key{Owner: key.owner, Number: number})
-	}
-	stored, err := readMissing(ctx, v, key.coll, missing)
-	if err != nil {
-		return nil, err
-	}
-	c.fromFile.Add(uint64(claimed))
-	c.fromDatabase.Add(uint64(len(missing)))
-	return joined(append(copied, stored...))
+// lender is what the load of a whole collection shares with the loads of its owners.
+type lender struct {
+	// offered is closed when index is first set. index is nil if the load has no file to lend.
+	offered chan struct{}
+	once    sync.Once
+	index   atomic.Pointer[fileIndex]
+	// storedReads counts the vectors that owners have read from the database instead. Cache.mu guards it.
+	storedReads int64
 }
 
-// ownerDigests returns the digests of an owner's stored vectors, by snippet number.
-func ownerDigests(ctx context.Context, v View, key setKey) (map[uint64]uint64, error) {
+func newLender() *lender { return &lender{offered: make(chan struct{})} }
+
+// offer sets or replaces the file that owners may borrow. nil means that there is none.
+func (l *lender) offer(index *fileIndex) {
+	l.index.Store(index)
+	l.once.Do(func() { close(l.offered) })
+}
+
+// intactFile returns the offered file, or nil if there is none or if it is damaged.
+func (l *lender) intactFile() *fileIndex {
+	if index := l.index.Load(); index != nil && !index.source.Damaged() {
+		return index
+	}
+	return nil
+}
+
+// mayLend reports whether there is a file to borrow, or may soon be one.
+func (l *lender) mayLend() bool { return !isClosed(l.offered) || l.intactFile() != nil }
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// borrowOwner loads one owner's vectors from the file of load.borrowsFrom. The error is errFileUseless if the caller
+// should read the stored vectors instead. The memory for those is then reserved.
+func (c *Cache) borrowOwner(ctx context.Context, v View, key setKey, load *load) (*ownedSet, error) {
+	// The digests are read first, because the lender may still be indexing the file.
+	stored, err := ownerDigests(ctx, v, key)
+	if err != nil {
+		return nil, err
+	}
+	select {
+	case <-load.borrowsFrom.offered:
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	var rows []vector.Row
+	var missing []Key
+	index := load.borrowsFrom.intactFile()
+	if index != nil {
+		rows, missing = index.findAll(key.owner, stored)
+	}
+	if len(missing) >= len(rows) { // point reads of the missing vectors would be slower than a scan
+		rows = nil
+	}
+	if !c.reserveForOwner(load, int64(len(rows)), int64(len(stored)-len(rows))) {
+		load.markSlow() // the waiting searches read the stored vectors
+		load.cancel()
+		return nil, ctx.Err()
+	}
+	if rows == nil {
+		return nil, errFileUseless
+	}
+
+	resident, err := readMissing(ctx, v, key.coll, missing)
+	if err != nil {
+		return nil, err
+	}
+	c.fromFile.Add(uint64(len(rows)))
+	c.fromDatabase.Add(uint64(len(missing)))
+	return joined(append([]*ownedSet{borrowedSet(index, key.owner, rows)}, resident...))
+}
+
+// storedDigest identifies a stored vector by its snippet number and its XXH64.
+type storedDigest struct{ number, digest uint64 }
+
+// ownerDigests returns the digests of an owner's stored vectors.
+func ownerDigests(ctx context.Context, v View, key setKey) (stored []storedDigest, err error) {
 	scans, err := v.Digests(key.coll, &key.owner)
 	if err != nil {
 		return nil, err
 	}
-	digests := map[uint64]uint64{}
 	for _, scan := range scans {
 		for at, digest := range scan(ctx, &err) {
-			digests[at.Number] = digest
+			stored = append(stored, storedDigest{at.Number, digest})
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	return digests, nil
+	return stored, ctx.Err()
 }
 
-// claimRows looks for the wanted vectors in the headers of a spill file. It claims their rows for owner number 0,
-// deletes them from wanted, and returns the chunks that have a claimed row.
-//
-// Chunks are read whole, which doesn't pay if the wanted rows are thinly spread among other owners' rows. The error is
-// then errFileUseless. That limit also bounds the memory of the returned chunks.
-func claimRows(ctx context.Context, file spillFile, dimension int, wanted map[uint64]uint64) ([]*vector.Chunk, error) {
-	mostChunks := len(wanted) * storedReadCost / (vector.ChunkRows * rowCopyCost)
-	var chunks []*vector.Chunk
-	for len(wanted) > 0 && ctx.Err() == nil {
-		// Each chunk gets a temporary set, so that the chunks of other owners don't stay in memory.
-		set := vector.NewSet(dimension)
-		digests, end, err := set.AddSpilled(file.File, file.end)
-		if err != nil {
-			break // the end of the file, or of its intact part
-		}
-		file.end = end
-		chunk := set.Chunks()[0]
-		before := len(wanted)
-		for row, inFile := range digests {
-			if stored, ok := wanted[chunk.Number(row)]; ok && stored == inFile {
-				chunk.Claim(row, 0)
-				delete(wanted, chunk.Number(row))
-			}
-		}
-		if len(wanted) < before {
-			chunks = append(chunks, chunk)
-		}
-		if len(chunks) > mostChunks {
-			return nil, errFileUseless
+// findAll returns the rows that hold an owner's vectors, and the keys of the vectors that the file lacks.
+func (x *fileIndex) findAll(owner snippet.Owner, stored []storedDigest) (rows []vector.Row, missing []Key) {
+	var next vector.Row
+	for _, one := range stored {
+		if row, found := x.find(one.number, one.digest, next); found {
+			rows = append(rows, row)
+			next = row + 1
+		} else {
+			missing = append(missing, Key{Owner: owner, Number: one.number})
 		}
 	}
-	return chunks, ctx.Err()
+	return rows, missing
 }
 
-// copyOwner returns a resident set with the rows that claimRows has claimed in some chunks.
-func copyOwner(ctx context.Context, chunks []*vector.Chunk, dimension int, owner snippet.Owner) (*ownedSet, error) {
-	set := newOwnedSet(dimension)
-	buffer := vector.NewBuffer(dimension)
-	for _, chunk := range chunks {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if err := set.copyClaimed(chunk, buffer, []snippet.Owner{owner}); err != nil {
-			return nil, err
+// borrowedSet returns a set of one owner with some rows of a file.
+func borrowedSet(index *fileIndex, owner snippet.Owner, rows []vector.Row) *ownedSet {
+	set := newOwnedSet(index.dimension)
+	set.borrowed = index.source
+	set.Borrow(index.chunks, rows)
+	for row := range vector.Row(len(rows)) { // all chunks but the last are full, so the rows have no gaps
+		set.addRow(set.rowsOf(owner), row)
+	}
+	return set
+}
+
+// reserveForOwner corrects the memory that an owner's load has reserved, once the load knows how many rows it can
+// borrow and how many must be resident. It returns false if there is no room, or if the load is abandoned.
+func (c *Cache) reserveForOwner(load *load, borrowed, resident int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	bytes := borrowed*vector.BytesPerBorrowedVector + resident*vector.BytesPerVector(load.dimension) + bytesPerOwner
+	more := bytes - load.bytes
+	if load.abandoned || more > 0 && !c.admitResident(more) {
+		return false
+	}
+	c.addUsed(more)
+	load.bytes = bytes
+	load.parallel = bytes >= splitBytes
+	return true
+}
+
+// endLoans removes the sets and ends the loads that borrow from a collection's file. It is called when the
+// collection's load ends in any way. Otherwise they could keep a purged or replaced file on the disk for ever.
+func (c *Cache) endLoans(coll uint32) {
+	for key, set := range c.sets {
+		if key.coll == coll && set.borrowed != nil {
+			c.remove(set)
 		}
 	}
-	set.Trim()
-	return set, nil
+	for key, load := range c.loads {
+		if key.coll == coll && load.borrowsFrom != nil {
+			c.cancelLoad(load)
+		}
+	}
 }

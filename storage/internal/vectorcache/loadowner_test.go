@@ -1,6 +1,7 @@
 package vectorcache
 
 import (
+	"errors"
 	"os"
 	"testing"
 
@@ -27,8 +28,18 @@ func withLargeOwner(t *testing.T) (*memoryDB, *snippet.Collection) {
 	return db, c
 }
 
-func TestOnlyLargeOwnersAreCopiedFromTheSpillFile(t *testing.T) {
+// holdWholeLoad acts as a load of the whole collection that has indexed the spill file, and gets no further.
+func (db *memoryDB) holdWholeLoad(c *snippet.Collection) {
+	contents, err := readSpillFile(db.spillPath(c.ID))
+	must(db.tb, err)
+	whole := newLoad(0, true)
+	whole.lender.offer(contents.index)
+	db.loads[setKey{coll: c.ID, all: true}] = whole
+}
+
+func TestOnlyLargeOwnersBorrowTheSpillFile(t *testing.T) {
 	db, c := withLargeOwner(t)
+	db.holdWholeLoad(c)
 	db.check(c, owner(1))
 	if s := db.Stats(); s.FromFile != 0 || s.FromDatabase != 20 {
 		t.Errorf("a small owner: %+v", s)
@@ -38,13 +49,18 @@ func TestOnlyLargeOwnersAreCopiedFromTheSpillFile(t *testing.T) {
 	db.commit(c, []Change{{Key: Key{owner(0), 7}}, {Key: Key{owner(0), 8}, Vector: randomVector(384, 1e6)}})
 	db.embedMore(c, 5, 1)
 	db.restart()
+	db.holdWholeLoad(c)
 	db.check(c, owner(0))
 	if s := db.Stats(); s.FromFile != largeOwnerVectors-2 || s.FromDatabase != 6 {
 		t.Errorf("the large owner: %+v", s)
 	}
 
-	// The owner's set needs no file any more, and takes further writes.
-	must(t, os.Truncate(db.spillPath(c.ID), 0))
+	// The owner's set takes further writes, even so many that another set would be loaded again.
+	changes := []Change{{Key: Key{owner(0), 2500}, Vector: randomVector(384, 2e6)}}
+	for number := range uint64(2000) {
+		changes = append(changes, Change{Key: Key{owner(0), number}})
+	}
+	db.commit(c, changes)
 	db.embedMore(c, 5, 1)
 	if !db.check(c, owner(0)) || db.Stats().Loads != 1 {
 		t.Errorf("the owner's set wasn't kept: %+v", db.Stats())
@@ -57,9 +73,72 @@ func TestALargeOwnerIsReadFromTheDatabaseIfItsRowsAreDamaged(t *testing.T) {
 	must(t, err)
 	data[largeOwnerVectors/2*vector.FileBytesPerVector(384)] ^= 1
 	must(t, os.WriteFile(db.spillPath(c.ID), data, 0o600))
-	db.check(c, owner(0))
-	if s := db.Stats(); s.FromFile != 0 || s.FromDatabase != largeOwnerVectors {
-		t.Errorf("%+v", s)
+	db.holdWholeLoad(c)
+	s, _ := db.snapshot(c, owner(0))
+	if _, err := searchOf(s, randomVector(384, 1)).Best(t.Context(), 1); !errors.Is(err, vector.ErrDamaged) {
+		t.Errorf("the first search ends with %v", err)
+	}
+	if !db.check(c, owner(0)) || db.Stats().FromDatabase != largeOwnerVectors {
+		t.Errorf("%+v", db.Stats())
+	}
+}
+
+func TestABorrowerWithoutAFileReadsTheDatabaseIfThereIsRoom(t *testing.T) {
+	db, c := withLargeOwner(t)
+	for limit, want := range map[int64]uint64{1 << 30: largeOwnerVectors, largeOwnerVectors * 100: 0} {
+		db.restart()
+		db.setLimit(limit)
+		whole := newLoad(0, true)
+		db.loads[setKey{coll: c.ID, all: true}] = whole
+		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
+		whole.lender.offer(nil)
+		<-loads[0].done
+		must(t, loads[0].err)
+		if s := db.Stats(); s.FromDatabase != want || (s.Bytes > 0) != (want > 0) || db.check(c, owner(0)) != (want > 0) {
+			t.Errorf("with a limit of %d bytes: %+v", limit, s)
+		}
+	}
+}
+
+func TestNoSetKeepsAPurgedFileOpen(t *testing.T) {
+	db, c := withLargeOwner(t)
+	db.embedMore(c, 2*minWriteRows, 1) // the collection's load must append these to the file
+	db.restart()
+	held, resume := db.holdFileWrites()
+	db.mu.Lock()
+	whole := db.startLoad(setKey{coll: c.ID, all: true}, 0, true)
+	db.mu.Unlock()
+	<-held
+	if !db.check(c, owner(0)) || db.sets[setKey{coll: c.ID, owner: owner(0)}].borrowed == nil {
+		t.Fatal("the owner hasn't borrowed the file")
+	}
+	whole.purged = true // Purge itself would wait for the lock of the held write
+	resume()
+	if db.awaitLoads(c); db.Stats().Bytes > 0 {
+		t.Errorf("a set is left: %+v", db.Stats())
+	}
+}
+
+func TestALargeOwnerDoesNotWaitForItsCollectionsTurnAfterAStart(t *testing.T) {
+	db, c := withLargeOwner(t)
+	db.warming = 2
+	if !db.check(c, owner(0)) || db.Stats().FromDatabase >= largeOwnerVectors {
+		t.Errorf("%+v", db.Stats())
+	}
+}
+
+func TestOwnersBorrowOnceTheyHaveReadMuchOfTheDatabaseTogether(t *testing.T) {
+	db := newDB(t)
+	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
+	db.loads[setKey{coll: c.ID, all: true}] = newLoad(0, true)
+	for i, step := range []struct {
+		vectors int64
+		borrows bool
+	}{{800_000, true}, {30_000, false}, {30_000, false}, {30_000, true}, {1000, false}} {
+		_, loads, _ := db.find(requestOf(c, i, step.vectors))
+		if borrows := loads[0].borrowsFrom != nil; borrows != step.borrows {
+			t.Errorf("owner %d with %d vectors borrows: %v", i, step.vectors, borrows)
+		}
 	}
 }
 
@@ -68,7 +147,7 @@ func TestALargeOwnerWaitsForTheCollectionOnlyIfItsOwnSetDoesNotFit(t *testing.T)
 	for _, fits := range []bool{true, false} {
 		db.restart()
 		if !fits {
-			db.setLimit(largeOwnerVectors * vector.BytesPerVector(384) / 2)
+			db.setLimit(largeOwnerVectors * vector.BytesPerBorrowedVector / 2)
 		}
 		whole := newLoad(0, true)
 		db.loads[setKey{coll: c.ID, all: true}] = whole
@@ -90,14 +169,21 @@ func requestOf(c *snippet.Collection, first int, vectors ...int64) Request {
 	return r
 }
 
-func TestInterleavedOwnersAreCopiedUnlessTheyAreThinlySpread(t *testing.T) {
-	for owners, copied := range map[int]bool{3: true, 40: false} {
+func TestInterleavedOwnersShareTheFileInAQuarterOfTheirMemory(t *testing.T) {
+	// With 3 owners, the rows of one share pages. With 12, each row is read by itself.
+	for _, owners := range []int{3, 12} {
 		db := newDB(t)
-		c := db.embed("c", 2*chunksPerPart*vector.ChunkRows, owners, 8)
+		c := db.embed("c", scatteredRows, owners, 384)
 		db.writeAll()
 		db.restart()
-		db.check(c, owner(1), owner(2))
-		if s := db.Stats(); (s.FromFile > s.FromDatabase) != copied {
+		db.setLimit(scatteredRows * vector.BytesPerVector(384) / 4)
+		db.holdWholeLoad(c)
+		for first := 0; first < owners; first += owners / 3 {
+			if !db.check(c, requestOf(c, first, make([]int64, owners/3)...).Owners...) {
+				t.Errorf("owner %d of %d has no room", first, owners)
+			}
+		}
+		if s := db.Stats(); s.FromFile != scatteredRows || s.FromDatabase > 0 {
 			t.Errorf("%d owners: %+v", owners, s)
 		}
 	}
@@ -112,7 +198,7 @@ func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 
 	db.mu.Lock() // holds up the owner's load
 	late := db.startLoad(setKey{coll: c.ID, owner: owner(0)}, 1<<20, false)
-	late.largeOwner = true
+	late.borrowsFrom = whole.lender
 	before := db.fromFile.Load()
 	db.install(all, whole, read, at)
 	reserved := db.used - db.sets[all].bytes

@@ -3,18 +3,16 @@ package vectorcache
 import "github.com/snipdb/snipdb/storage/internal/vector"
 
 // Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
-// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's rows are
-// copied from the collection's spill file.
+// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's set
+// borrows its rows from the collection's spill file (loadowner.go).
 
 // The costs below are rough estimates. Their unit is the time that the load of a whole collection spends on one row of
 // the spill file.
 const (
 	// storedReadCost is the cost of reading and quantizing one stored vector.
 	storedReadCost = 32
-	// rowCopyCost is the cost of checking one of an owner's rows and copying it from the spill file.
-	rowCopyCost = 2
-	// headerRowsPerCost is how many rows' entries in the chunk headers can be scanned at a cost of 1.
-	headerRowsPerCost = 4
+	// indexedRowsPerCost is how many rows of the spill file can be indexed at a cost of 1.
+	indexedRowsPerCost = 4
 )
 
 // missingSet is an owner's set that a search needs and the cache lacks, with an estimate of its number of vectors.
@@ -28,14 +26,9 @@ func (r Request) residentBytes(vectors, owners int64) int64 {
 	return vectors*vector.BytesPerVector(r.Collection.Dimension) + owners*bytesPerOwner
 }
 
-// databaseCost estimates the cost of reading the set's stored vectors.
-func (m missingSet) databaseCost() int64 { return m.vectors * storedReadCost }
-
-// fileCost estimates the cost of copying the set from the spill file of a collection with allVectors vectors. The file
-// doesn't name the owners, so the load reads the headers of all chunks. It is cheaper than databaseCost for an owner
-// with about 1 % of the collection or more.
-func (m missingSet) fileCost(allVectors int64) int64 {
-	return m.vectors*rowCopyCost + allVectors/headerRowsPerCost
+// slowToRead reports whether some stored vectors take so long to read that waiting for the spill file may pay.
+func (r Request) slowToRead(vectors int64) bool {
+	return vectors*4*int64(r.Collection.Dimension) >= splitBytes
 }
 
 // chooseLoads returns the loads that a search should wait for. The result is nil if there is no room for the missing
@@ -52,56 +45,75 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 		}
 		return []*load{whole}
 	}
-	if whole == nil || whole.abandoned || !whole.quickerThanDatabase(r) {
-		return c.startMissing(missing, r)
+	if whole == nil && c.warming > 0 && r.slowToRead(r.Vectors) { // the collection hasn't had its turn after the start
+		whole = c.startWarming(r.Collection)
+	}
+	if whole == nil || whole.abandoned {
+		return c.startMissing(missing, r, nil)
 	}
 	// The whole collection is on its way. Owners still get their own sets if that is quicker and there is room.
-	allVectors := int64(r.Collection.Embedded)
-	var cost int64
-	for _, m := range missing {
-		cost += min(m.databaseCost(), m.fileCost(allVectors))
+	mayWait := whole.quickerThanDatabase(r)
+	if mayWait && uint64(r.Vectors) >= r.Collection.Embedded/2 {
+		return []*load{whole}
 	}
-	if cost < allVectors {
-		if loads := c.startMissing(missing, r); loads != nil {
-			return loads
-		}
+	loads := c.startMissing(missing, r, whole.lender)
+	if loads == nil && mayWait {
+		return []*load{whole}
 	}
-	return []*load{whole}
+	return loads
 }
 
 // quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
 // could be read from the database.
 func (l *load) quickerThanDatabase(r Request) bool {
-	if l.withoutFile.Load() {
+	if !l.lender.mayLend() || isClosed(l.slow) {
 		return false
 	}
-	select {
-	case <-l.slow:
+	return r.slowToRead(r.Vectors) && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
+}
+
+// worthBorrowing reports whether some vectors should come from the spill file instead of the database. While the file
+// is still being indexed, this is the ski rental problem: owners read the database until all of them together have
+// spent as much time as the indexing takes. So a single owner's wait is bounded by its own size, and a crowd of owners
+// can't starve each other of CPU time.
+func (l *lender) worthBorrowing(vectors int64, r Request) bool {
+	if !r.slowToRead(vectors) || !l.mayLend() {
 		return false
-	default:
-		storedBytes := r.Vectors * 4 * int64(r.Collection.Dimension)
-		return storedBytes >= splitBytes && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
 	}
+	indexCost := int64(r.Collection.Embedded) / indexedRowsPerCost
+	return isClosed(l.offered) || (l.storedReads+vectors)*storedReadCost >= indexCost
 }
 
 // startMissing returns the loads of the missing sets, and starts the loads that aren't running. It returns nil if there
-// is no room for the sets.
-func (c *Cache) startMissing(missing []missingSet, r Request) (loads []*load) {
-	// A search needs all of its sets, so no load starts unless there is room for all.
-	var need int64
+// is no room for the sets. from is nil unless the whole collection is being loaded.
+func (c *Cache) startMissing(missing []missingSet, r Request, from *lender) (loads []*load) {
+	var vectors, owners int64
 	for _, m := range missing {
 		if c.loads[m.key] == nil {
-			need += r.residentBytes(m.vectors, 1)
+			vectors += m.vectors
+			owners++
 		}
 	}
-	if need > 0 && !c.admitResident(need) {
+	bytesPerVector := vector.BytesPerVector(r.Collection.Dimension)
+	borrow := from != nil && from.worthBorrowing(vectors, r)
+	if borrow {
+		bytesPerVector = vector.BytesPerBorrowedVector
+	}
+	// A search needs all of its sets, so no load starts unless there is room for all.
+	if owners > 0 && !c.admitResident(vectors*bytesPerVector+owners*bytesPerOwner) {
 		return nil
+	}
+	if from != nil && !borrow {
+		from.storedReads += vectors
 	}
 	for _, m := range missing {
 		load := c.loads[m.key]
 		if load == nil {
-			load = c.startLoad(m.key, r.residentBytes(m.vectors, 1), false)
-			load.largeOwner = m.fileCost(int64(r.Collection.Embedded)) < m.databaseCost()
+			load = c.startLoad(m.key, m.vectors*bytesPerVector+bytesPerOwner, false)
+			if borrow {
+				load.borrowsFrom = from
+				load.dimension = r.Collection.Dimension
+			}
 		}
 		loads = append(loads, load)
 	}

@@ -22,6 +22,8 @@ type ownedSet struct {
 	extraSpans []int
 	// file has the first chunks.
 	file spillFile
+	// borrowed is the collection's spill file if this is an owner's set whose first rows are there (loadowner.go).
+	borrowed *vector.File
 }
 
 // ownerRows are the rows of one owner.

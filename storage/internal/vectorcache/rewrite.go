@@ -27,6 +27,9 @@ const (
 	// causes at most rowsPerExtraSpan rows to be rewritten.
 	rowsPerExtraSpan = 64
 	minExtraSpans    = 256
+	// unsearchedRowsPerExtraSpan replaces rowsPerExtraSpan while no search names owners, as during an import. Rewrites
+	// are then half as frequent, but the first search of a large owner still finds most of the file sorted.
+	unsearchedRowsPerExtraSpan = 32
 	// rewriteRetry is how long to wait before retrying a failed rewrite. The usual cause is a lack of disk space.
 	rewriteRetry = 10 * time.Minute
 )
@@ -39,12 +42,29 @@ func (c *Cache) rewritePath(coll uint32) string {
 	return strings.TrimSuffix(c.spillPath(coll), fileSuffix) + ".new" + fileSuffix
 }
 
-// scattered reports whether the owners' spilled rows are in many more places than they need to be.
-func (s *cachedSet) scattered() bool {
+// scattered reports whether the owners' spilled rows have an extra span for every rowsPerSpan rows.
+func (s *cachedSet) scattered(rowsPerSpan int) bool {
 	if s.SpilledChunks() == 0 || s.pagingIn != nil {
 		return false
 	}
-	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerExtraSpan, minExtraSpans)
+	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerSpan, minExtraSpans)
+}
+
+// rewriteScattered starts a rewrite that no search has asked for. Only one runs at a time, so that the disk isn't busy
+// with many. A set that is searched approximately is left alone, because a rewrite interrupts the use of its index.
+func (c *Cache) rewriteScattered() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key := range c.loads {
+		if key.all {
+			return
+		}
+	}
+	for key, set := range c.sets {
+		if key.all && !set.indexWanted && set.scattered(unsearchedRowsPerExtraSpan) && c.startRewrite(set) {
+			return
+		}
+	}
 }
 
 // startRewrite starts to rewrite the file of a set with spilled rows, or returns false. The caller holds c.mu.
@@ -70,6 +90,8 @@ type rewritten struct {
 	at uint64
 	// flatCodes is an index of the kind FlatOnly with a code for each of the rows, or nil.
 	flatCodes *vector.Index
+	// lend says that the old set is gone, so owners have to borrow the new file until the new set is installed.
+	lend bool
 }
 
 type ownerRun struct {
@@ -91,7 +113,7 @@ func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
 	}
 	c.opts.Log.Info("sorted the vectors on disk by owner", "vectors", r.rows, "bytes", r.file.end,
 		"took", time.Since(began).Round(time.Millisecond))
-	set, err := openRewritten(&r)
+	set, err := openRewritten(&r, load.lender)
 	if err != nil {
 		return nil, 0, errStartOver
 	}
@@ -230,6 +252,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	// whole collection wait, and searched owners get sets of their own.
 	if c.used+load.bytes > c.opts.LimitBytes {
 		c.remove(old)
+		r.lend = true
 		if r.flatCodes != nil {
 			load.bytes += r.flatCodes.Bytes()
 		}
@@ -252,15 +275,26 @@ func (c *Cache) giveUpRewrite(key setKey, r *rewritten, err error) {
 	}
 }
 
-// openRewritten makes the set of a new file.
-func openRewritten(r *rewritten) (_ *ownedSet, err error) {
+// openRewritten makes the set of a new file, and offers the file to owners if they need it.
+func openRewritten(r *rewritten, to *lender) (*ownedSet, error) {
 	set := newOwnedSet(r.dimension)
 	set.file = r.file
+	var all [][]uint64
 	for at := int64(fileHeaderBytes); at < r.file.end; {
-		if _, at, err = set.AddSpilled(r.file.File, at); err != nil {
+		digests, end, err := set.AddSpilled(r.file.File, at)
+		if err != nil {
 			return nil, err
 		}
+		at = end
+		if r.lend {
+			all = append(all, digests)
+		}
 	}
+	var index *fileIndex
+	if r.lend {
+		index = newFileIndex(set, all)
+	}
+	to.offer(index)
 	// All chunks but the last have vector.ChunkRows rows, so the rows are numbered without gaps.
 	var row vector.Row
 	for _, run := range r.runs {

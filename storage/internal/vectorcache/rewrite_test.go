@@ -112,6 +112,21 @@ func TestSpilledRowsAreSortedByOwnerWhileTheOldFileServes(t *testing.T) {
 	}
 }
 
+func TestAnImportIsSortedBeforeItsFirstSearch(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	old := db.awaitLoads(c)
+	old.indexWanted = true
+	if db.rewriteScattered(); db.awaitLoads(c) != old {
+		t.Fatal("a set that is searched approximately was rewritten")
+	}
+	old.indexWanted = false
+	db.warm()
+	eventually(t, "a rewrite", func() bool { return db.awaitLoads(c) != old })
+	if db.spans(c) > 2 || !db.check(c) {
+		t.Errorf("an owner's rows are in %d places", db.spans(c))
+	}
+}
+
 // The cache has as much memory per vector as ten million vectors have in 1 GiB. That is too little for inverted lists,
 // and too little for the bookkeeping of two sets.
 func TestFlatCodesFitWhereListsDoNotAndOutliveARewrite(t *testing.T) {

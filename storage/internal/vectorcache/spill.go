@@ -59,6 +59,7 @@ func (c *Cache) writeFiles() {
 				"err", err)
 			return
 		}
+		c.rewriteScattered()
 	}
 }
 

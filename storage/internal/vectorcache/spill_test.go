@@ -299,7 +299,7 @@ func TestAVectorThatIsOftenInTheFileIsLoadedOnce(t *testing.T) {
 
 	contents, err := readSpillFile(db.spillPath(c.ID))
 	must(t, err)
-	used := len(slices.DeleteFunc(contents.slots, func(slot uint32) bool { return slot == 0 }))
+	used := len(slices.DeleteFunc(contents.index.slots, func(slot uint32) bool { return slot == 0 }))
 	if contents.Len() < documents+repeats || used > contents.Len()-repeats+blindProbes {
 		t.Errorf("%d rows take %d slots", contents.Len(), used)
 	}

@@ -1,0 +1,85 @@
+package vectorcache
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
+// soon. Then it calls done. It also starts the goroutines that write the spill files and drop unused codes.
+func (c *Cache) Warm(colls []snippet.Collection, done func()) {
+	c.sweep(colls)
+	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
+	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
+	c.mu.Lock()
+	c.warming = uint64(len(colls))
+	c.mu.Unlock()
+	c.background.Go(func() {
+		for i := range colls {
+			c.warmOne(&colls[i])
+		}
+		c.warmIndexes(colls)
+		done()
+	})
+	c.background.Go(c.writeFiles)
+	c.background.Go(c.expireCodes)
+}
+
+// startWarming starts the load of a collection if that evicts nothing. It returns the collection's running load, or
+// nil. The caller holds c.mu.
+func (c *Cache) startWarming(coll *snippet.Collection) *load {
+	key := setKey{coll: coll.VectorSpace(), all: true}
+	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
+	switch {
+	case c.cachedOrLoading(key) || c.ctx.Err() != nil:
+		return c.loads[key]
+	case c.used+bytes <= c.loadLimit() && c.mayBeResident(bytes):
+		return c.startLoad(key, bytes, false)
+	case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
+		return c.startLoad(key, bytesIfSpilled(coll, bytes), true)
+	}
+	return nil
+}
+
+// warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
+func (c *Cache) warmOne(coll *snippet.Collection) {
+	key := setKey{coll: coll.VectorSpace(), all: true}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	load := c.startWarming(coll)
+	for load != nil && !load.copying { // during a rewrite, the old set serves
+		c.mu.Unlock()
+		<-load.done // a search that needs the vectors reports the error
+		c.mu.Lock()
+		if set := c.sets[key]; set != nil && set.pagingIn != nil {
+			pagingIn := set.pagingIn
+			c.mu.Unlock()
+			<-pagingIn
+			c.mu.Lock()
+		}
+		load = c.loads[key] // there is another load if the spill file is damaged
+	}
+	c.warming--
+}
+
+// warmIndexes starts to build the indexes of the collections whose searches are approximate by default.
+func (c *Cache) warmIndexes(colls []snippet.Collection) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range colls {
+		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
+		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
+			set.indexWanted = true
+			// If a set doesn't fit, its rows have filled the memory by now. Spill some of them, because the index
+			// speeds up searches more than resident rows do.
+			if set.SpilledChunks() > 0 && set.index == nil && c.mayIndex(set) {
+				need, _ := c.indexSize(set)
+				c.spillForIndex(set, need)
+			}
+			c.maintainIndex(set, false)
+		}
+	}
+}
