@@ -62,7 +62,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		return fmt.Errorf("backup %s is of shard %s: in --cluster or --backup, name the shard %s",
 			found.ID, found.Shard, shards.Default)
 	}
-	if err := p.restoreShard(ctx, shards.Default, first); err != nil {
+	if err := p.restoreShard(ctx, shards.Default, &first); err != nil {
 		return err
 	}
 	// Take the list of other shards from the restored catalog. The backup's manifest would lack any shard that has
@@ -78,14 +78,14 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 	}
 	for _, name := range slices.Sorted(maps.Keys(others)) {
 		f := restoreFlags{from: from, target: backup.Target{Cluster: others[name], Time: first.target.Time}}
-		if err := p.restoreShard(ctx, name, f); err != nil {
+		if err := p.restoreShard(ctx, name, &f); err != nil {
 			return fmt.Errorf("shard %s: %w", name, err)
 		}
 	}
 	return nil
 }
 
-func (p *pastCluster) restoreShard(ctx context.Context, shard string, f restoreFlags) error {
+func (p *pastCluster) restoreShard(ctx context.Context, shard string, f *restoreFlags) error {
 	f.dataDir = p.dataDir(shard)
 	f.nodeID = pastNodeID(len(p.shards))
 	f.forExport = true

@@ -33,6 +33,8 @@ type restoreFlags struct {
 	shard string
 	// forExport is true for the temporary copy that an export reads, which replaces no cluster.
 	forExport bool
+	// joined lists the other shards if a first attempt has found some that the backup's manifest lacks.
+	joined []backup.Shard
 }
 
 // RestoreCommand returns the command `snipdb restore`.
@@ -55,7 +57,7 @@ still in use, the restored node stops instead.`,
 		// Cobra checks the required flags after this.
 		PreRunE: func(cmd *cobra.Command, _ []string) error { return f.readConfig(cmd.Flags()) },
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return restoreNode(cmd.Context(), f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return restoreNode(cmd.Context(), &f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
 	flags := cmd.Flags()
@@ -103,7 +105,28 @@ func (f *restoreFlags) readConfig(flags *pflag.FlagSet) error {
 	return err
 }
 
-func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer) (err error) {
+// restoreNode restores a backup. A shard that has joined since the newest backup is known only after the log has been
+// applied. The restore then starts again, with a point in time that this shard's backups cover too. Afterwards,
+// f.target has the point in time to which the other shards must be restored.
+func restoreNode(ctx context.Context, f *restoreFlags, output, warnings io.Writer) error {
+	asked := *f
+	err := restoreOnce(ctx, f, output, warnings)
+	joined, ok := errors.AsType[*joinedShardsError](err)
+	if !ok || !asked.wantsLatest() {
+		return err
+	}
+	fmt.Fprintln(warnings, "shards have joined after this backup: starting again, for a time that all shards reach")
+	f.target = asked.target
+	f.joined = joined.others
+	return restoreOnce(ctx, f, output, warnings)
+}
+
+// wantsLatest reports whether the target names no backup, time or index.
+func (f *restoreFlags) wantsLatest() bool {
+	return f.target == backup.Target{Cluster: f.target.Cluster}
+}
+
+func restoreOnce(ctx context.Context, f *restoreFlags, output, warnings io.Writer) (err error) {
 	if err := settings.CheckNodeID(f.nodeID); err != nil {
 		return err
 	}
@@ -138,7 +161,7 @@ func restoreNode(ctx context.Context, f restoreFlags, output, warnings io.Writer
 
 // find returns the backup to restore, with its log up to the target.
 func (f *restoreFlags) find(ctx context.Context, store *backup.Store) (found *backup.Backup, err error) {
-	if wantsLatest := f.target == (backup.Target{Cluster: f.target.Cluster}); wantsLatest && !f.alone {
+	if f.wantsLatest() && !f.alone {
 		found, err = store.LastComplete(ctx, f.target.Cluster)
 	} else {
 		found, err = store.Find(ctx, f.target)
@@ -148,6 +171,10 @@ func (f *restoreFlags) find(ctx context.Context, store *backup.Store) (found *ba
 	}
 	if err := f.checkShard(found); err != nil {
 		return nil, err
+	}
+	if f.joined != nil { // only the default shard awaits other shards
+		found.Shard = shards.Default
+		found.Shards = append([]backup.Shard{{Name: shards.Default, Cluster: found.ClusterID}}, f.joined...)
 	}
 	return f.alignWithShards(ctx, store, found)
 }
@@ -186,7 +213,7 @@ func (f *restoreFlags) writeNode(
 		return err
 	}
 	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
-	others, err := f.prepareShard(ctx, store, node.fsm, &options)
+	others, err := f.prepareShard(ctx, store, found, node.fsm, &options)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster"
@@ -90,7 +91,7 @@ func (f *restoreFlags) alignWithShards(
 // prepareShard adds to o the commands that mark the state as that of a restored shard. It returns the cluster ids, by
 // name, of the other shards that must be restored too, and checks that their backups cover the point in time.
 func (f *restoreFlags) prepareShard(
-	ctx context.Context, store *backup.Store, state *fsm.FSM, o *cluster.RecoverOptions,
+	ctx context.Context, store *backup.Store, found *backup.Backup, state *fsm.FSM, o *cluster.RecoverOptions,
 ) (others map[string]string, err error) {
 	name, _ := state.Shard()
 	switch {
@@ -112,13 +113,29 @@ func (f *restoreFlags) prepareShard(
 	for name, id := range others {
 		all = append(all, backup.Shard{Name: name, Cluster: id})
 	}
-	if len(all) > 0 && f.target.Time.IsZero() {
-		at, err := store.Together(ctx, all)
-		return nil, errors.Join(fmt.Errorf("other shards have joined after this backup. "+
+	err = f.checkReached(ctx, store, all)
+	hasJoined := func(shard backup.Shard) bool { return !slices.Contains(found.Shards, shard) }
+	if err != nil && slices.ContainsFunc(all, hasJoined) {
+		return nil, &joinedShardsError{error: err, others: all}
+	}
+	return others, err
+}
+
+// joinedShardsError is an error of checkReached where the backup's manifest lacks some of the other shards.
+type joinedShardsError struct {
+	error
+	others []backup.Shard
+}
+
+// checkReached returns an error unless the other shards can be restored to the target's point in time.
+func (f *restoreFlags) checkReached(ctx context.Context, store *backup.Store, others []backup.Shard) error {
+	if len(others) > 0 && f.target.Time.IsZero() {
+		at, err := store.Together(ctx, others)
+		return errors.Join(fmt.Errorf("other shards have joined after this backup. "+
 			"The latest point in time that their backups cover is %s: restore all shards to it, "+
 			"or to an earlier time, with --to-time", at.UTC().Format(time.RFC3339Nano)), err)
 	}
-	return others, store.Reaches(ctx, all, f.target.Time)
+	return store.Reaches(ctx, others, f.target.Time)
 }
 
 // recoveredShard returns what a recovery or restore changes in the state of a shard: see shards.RecoveryCommands. It

@@ -188,7 +188,20 @@ func storedBackups(t *testing.T, dir string) []backup.Backup {
 	return all
 }
 
-// waitRestorable waits until the backups of both shards can be restored to a point in time.
+// waitArchived waits until the archived log of each shard that has a backup reaches past a point in time.
+func waitArchived(t *testing.T, store string, target time.Time) {
+	t.Helper()
+	for _, b := range storedBackups(t, store) {
+		proctest.Eventually(t, "the log of "+b.ClusterID+" is archived", func() error {
+			if log := archivedLog(t, store, b.ClusterID); len(log) == 0 || !log[len(log)-1].Clock.After(target) {
+				return errNotYet
+			}
+			return nil
+		})
+	}
+}
+
+// waitRestorable waits until each of the two shards can be restored to some time after target.
 func waitRestorable(t *testing.T, store string, target time.Time) {
 	t.Helper()
 	proctest.Eventually(t, "both shards can be restored to the point in time", func() error {
@@ -286,13 +299,30 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	nodes := []*proctest.Node{n, m}
 	waitSlots(t, nodes)
 	want := allDocuments(t, n)
+	proctest.Eventually(t, "the default shard has made another backup, ahead of its schedule", func() error {
+		for _, b := range storedBackups(t, store) {
+			if b.ClusterID == old.ClusterID && len(b.Shards) == 2 {
+				return nil
+			}
+		}
+		return errNotYet
+	})
+	waitRestorable(t, store, time.Now()) // so that shard b has a backup before the target
 	target := time.Now()
-	waitRestorable(t, store, target) // the default shard makes another backup, ahead of its schedule
+	waitArchived(t, store, target)
 	n.Kill()
 	m.Kill()
 	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
 
-	// The same from the old backup and the log after it.
+	// The same from the old backup and the log after it, as if the node had died before its next backup.
+	for _, b := range storedBackups(t, store) {
+		if b.ClusterID == old.ClusterID && b.ID != old.ID {
+			if err := os.Remove(filepath.Join(store, "backups", b.ClusterID, b.ID)); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
 	at := target.UTC().Format(time.RFC3339Nano)
 	for want, args := range map[string][]string{
 		"Then restore shard b": {"--to-time", at},
@@ -354,7 +384,7 @@ func TestRestoreShardsToAPointInTime(t *testing.T) {
 	})
 	waitRestorable(t, store, time.Now()) // so that there is a backup before the target
 	target := time.Now()
-	waitRestorable(t, store, target)
+	waitArchived(t, store, target)
 	close(stop)
 	writers.Wait()
 	for _, n := range nodes {
