@@ -54,7 +54,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		}
 	}
 	first := restoreFlags{from: from, target: target}
-	found, err := first.find(ctx, store) // find also chooses the point in time for all shards
+	found, err := first.find(ctx, store)
 	if err != nil {
 		return err
 	}
@@ -62,6 +62,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		return fmt.Errorf("backup %s is of shard %s: in --cluster or --backup, name the shard %s",
 			found.ID, found.Shard, shards.Default)
 	}
+	first.target = target // the restore chooses the point in time for all shards, and may know more shards than find
 	if err := p.restoreShard(ctx, shards.Default, &first); err != nil {
 		return err
 	}

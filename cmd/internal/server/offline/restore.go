@@ -184,10 +184,6 @@ func (f *restoreFlags) find(ctx context.Context, store *backup.Store) (found *ba
 func (f *restoreFlags) writeNode(
 	ctx context.Context, store *backup.Store, found *backup.Backup, report, warnings io.Writer,
 ) (err error) {
-	ends, err := archiveEnds(ctx, store, found)
-	if err != nil {
-		return err
-	}
 	logger := quiet(warnings)
 	shown := &progress{to: warnings}
 	dir := datadir.At(f.dataDir)
@@ -214,6 +210,10 @@ func (f *restoreFlags) writeNode(
 	}
 	options := cluster.RecoverOptions{NodeID: f.nodeID, DataDir: dir.Node(), Logger: logger}
 	others, err := f.prepareShard(ctx, store, found, node.fsm, &options)
+	if err != nil {
+		return err
+	}
+	ends, err := archiveEnds(ctx, store, found.ClusterID, others)
 	if err != nil {
 		return err
 	}

@@ -46,12 +46,14 @@ type archiveEnd struct {
 	at    time.Time
 }
 
-// archiveEnds returns the archiveEnd of a backup's own shard and of each other shard in its cluster, keyed by the
-// shards' cluster ids.
-func archiveEnds(ctx context.Context, store *backup.Store, found *backup.Backup) (map[string]archiveEnd, error) {
-	ends := map[string]archiveEnd{found.ClusterID: {}}
-	for _, shard := range found.Shards {
-		ends[shard.Cluster] = archiveEnd{}
+// archiveEnds returns the archiveEnd of the restored shard and of each other shard, keyed by the shards' cluster ids.
+// others maps the other shards' names to their cluster ids.
+func archiveEnds(
+	ctx context.Context, store *backup.Store, restored string, others map[string]string,
+) (map[string]archiveEnd, error) {
+	ends := map[string]archiveEnd{restored: {}}
+	for _, cluster := range others {
+		ends[cluster] = archiveEnd{}
 	}
 	for cluster := range ends {
 		backups, err := store.Names(ctx, cluster)

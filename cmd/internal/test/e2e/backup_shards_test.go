@@ -188,17 +188,21 @@ func storedBackups(t *testing.T, dir string) []backup.Backup {
 	return all
 }
 
-// waitArchived waits until the archived log of each shard that has a backup reaches past a point in time.
+// waitArchived waits until the archived logs of both shards reach past a point in time.
 func waitArchived(t *testing.T, store string, target time.Time) {
 	t.Helper()
-	for _, b := range storedBackups(t, store) {
-		proctest.Eventually(t, "the log of "+b.ClusterID+" is archived", func() error {
-			if log := archivedLog(t, store, b.ClusterID); len(log) == 0 || !log[len(log)-1].Clock.After(target) {
-				return errNotYet
+	proctest.Eventually(t, "the logs of both shards are archived", func() error {
+		archived := map[string]bool{}
+		for _, b := range storedBackups(t, store) {
+			if n := len(b.Log); n > 0 && b.Log[n-1].Clock.After(target) {
+				archived[b.ClusterID] = true
 			}
-			return nil
-		})
-	}
+		}
+		if len(archived) < 2 {
+			return errNotYet
+		}
+		return nil
+	})
 }
 
 // waitRestorable waits until each of the two shards can be restored to some time after target.
@@ -326,6 +330,7 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	at := target.UTC().Format(time.RFC3339Nano)
 	for want, args := range map[string][]string{
 		"Then restore shard b": {"--to-time", at},
+		"has data of shard b":  {"--to-time", at},
 		"It is shard default":  {"--to-time", at, "--alone"},
 	} {
 		out, err := runSnipdb(t, append([]string{"restore", "--from", "file://" + store, "--node-id", "r1",
