@@ -54,6 +54,56 @@ func reopenVectors(db *DB, change func(o *vectorcache.Options)) {
 	db.vectors = vectorcache.New(vectorDB{db}, o)
 }
 
+// heldVectorDB holds up the load of a whole collection before it checks the spill file, until resume is closed.
+type heldVectorDB struct {
+	vectorcache.Database
+	resume <-chan struct{}
+}
+
+type heldVectorView struct {
+	vectorcache.View
+	resume <-chan struct{}
+}
+
+func (db heldVectorDB) View() (vectorcache.View, error) {
+	v, err := db.Database.View()
+	return heldVectorView{v, db.resume}, err
+}
+
+func (v heldVectorView) Digests(coll uint32, owner *snippet.Owner) ([]vectorcache.Scan[uint64], error) {
+	if owner == nil {
+		<-v.resume
+	}
+	return v.View.Digests(coll, owner)
+}
+
+//test:long
+func TestALargeOwnerIsSearchedInTheSpillFileWhileItsCollectionLoads(t *testing.T) {
+	const documents, owners, dim = 3300, 3, 1024
+	db := openDB(t, t.TempDir(), small())
+	embed(t, db, "c", documents, owners, dim)
+	among := snippet.Search{Vector: testVector(dim, 1), Owners: []snippet.Owner{owner(2)}}
+	want := idsOf(mustSearch(t, db, "c", among))
+	v, err := db.View()
+	must(t, err)
+	coll, err := v.Collection("c")
+	v.Close()
+	must(t, err)
+
+	// A search of all vectors with too little memory has the spill file written.
+	reopenVectors(db, func(o *vectorcache.Options) { o.LimitBytes = documents * dim / 2 })
+	mustSearch(t, db, "c", snippet.Search{Vector: among.Vector})
+	eventually(t, "the file", func() bool { return !db.vectors.Loading(coll) })
+
+	db.vectors.Close()
+	db.vectors = vectorcache.New(heldVectorDB{vectorDB{db}, t.Context().Done()}, db.vectorOptions())
+	db.vectors.Warm([]snippet.Collection{*coll}, func() {})
+	got := idsOf(mustSearch(t, db, "c", among))
+	if s := db.vectors.Stats(); !slices.Equal(got, want) || s.FromFile != documents/owners || s.FromDatabase > 0 {
+		t.Errorf("an owner finds %v, want %v: %+v", got, want, s)
+	}
+}
+
 // A store loads the vectors of all collections by itself. No search has to.
 func TestVectorsAreLoadedAfterAStart(t *testing.T) {
 	dir := t.TempDir()
@@ -521,16 +571,6 @@ func TestAStartReadsTheSpillFile(t *testing.T) {
 	}
 	restart()
 	check("after a stop", 1, newest)
-
-	// Before the collection is loaded, a large owner's rows come from the file too. One of them is outdated there.
-	among := snippet.Search{Vector: replaced, Owners: []snippet.Owner{owner(2)}}
-	wantIDs := idsOf(mustSearch(t, db, "c", among))
-	reopenVectors(db, func(*vectorcache.Options) {})
-	got := idsOf(mustSearch(t, db, "c", among))
-	s := db.vectors.Stats()
-	if !slices.Equal(got, wantIDs) || s.FromFile == 0 || s.FromFile+s.FromDatabase != documents/5 {
-		t.Errorf("an owner finds %v, want %v: %+v", got, wantIDs, s)
-	}
 
 	scratch, err := st.NewScratch()
 	must(t, err)

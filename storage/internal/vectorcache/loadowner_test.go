@@ -122,6 +122,13 @@ func TestNoSetKeepsAPurgedFileOpen(t *testing.T) {
 func TestALargeOwnerDoesNotWaitForItsCollectionsTurnAfterAStart(t *testing.T) {
 	db, c := withLargeOwner(t)
 	db.warming = 2
+	db.retrySpillAt = db.now().Add(minResidency)
+	if db.check(c, owner(0)); db.awaitLoads(c) != nil {
+		t.Error("a search has repeated a failed load")
+	}
+
+	db.restart()
+	db.warming = 2
 	if !db.check(c, owner(0)) || db.Stats().FromDatabase >= largeOwnerVectors {
 		t.Errorf("%+v", db.Stats())
 	}

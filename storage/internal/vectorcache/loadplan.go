@@ -2,9 +2,9 @@ package vectorcache
 
 import "github.com/snipdb/snipdb/storage/internal/vector"
 
-// Until a collection is loaded, each searched owner gets a set of its own. A small owner's set is read from the
-// database. That would take too long for an owner with hundreds of thousands of vectors, so a large owner's set
-// borrows its rows from the collection's spill file (loadowner.go).
+// Until a collection is loaded, each searched owner gets a set of its own. Usually the set is read from the database.
+// That would take too long if a search's owners have hundreds of thousands of vectors together, so their sets then
+// borrow the rows from the collection's spill file (loadowner.go).
 
 // The costs below are rough estimates. Their unit is the time that the load of a whole collection spends on one row of
 // the spill file.
@@ -45,7 +45,9 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 		}
 		return []*load{whole}
 	}
-	if whole == nil && c.warming > 0 && r.slowToRead(r.Vectors) { // the collection hasn't had its turn after the start
+	// After a start, a large search doesn't wait for its collection's turn. But it mustn't repeat a failed load.
+	mayWarm := c.warming > 0 && !c.now().Before(c.retrySpillAt)
+	if whole == nil && mayWarm && r.slowToRead(r.Vectors) {
 		whole = c.startWarming(r.Collection)
 	}
 	if whole == nil || whole.abandoned {

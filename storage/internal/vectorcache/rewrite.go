@@ -50,11 +50,15 @@ func (s *cachedSet) scattered(rowsPerSpan int) bool {
 	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerSpan, minExtraSpans)
 }
 
-// rewriteScattered starts a rewrite that no search has asked for. Only one runs at a time, so that the disk isn't busy
-// with many. A set that is searched approximately is left alone, because a rewrite interrupts the use of its index.
+// rewriteScattered starts one rewrite that no search has asked for. To leave the disk to more urgent work, it does
+// nothing while any collection is being loaded or rewritten. A set that is searched approximately is left alone,
+// because a rewrite interrupts the use of its index.
 func (c *Cache) rewriteScattered() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.warming > 0 { // it isn't known yet which sets want an index
+		return
+	}
 	for key := range c.loads {
 		if key.all {
 			return
@@ -252,7 +256,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	// whole collection wait, and searched owners get sets of their own.
 	if c.used+load.bytes > c.opts.LimitBytes {
 		c.remove(old)
-		r.lend = true
+		r.lend = old.searched.After(c.now().Add(-minResidency)) // without searches, save the index's memory
 		if r.flatCodes != nil {
 			load.bytes += r.flatCodes.Bytes()
 		}
