@@ -160,7 +160,7 @@ func TestRepeatedWritesGetTheFirstAnswer(t *testing.T) {
 func TestConcurrentDuplicatesAreAppliedOnce(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c := proctest.Start(t, proctest.Options{})
+	c := proctest.Start(t, proctest.Options{Args: steady})
 	const rounds, duplicates = 30, 12
 	for round := range rounds {
 		write := &keyedWrite{
