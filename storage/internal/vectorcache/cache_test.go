@@ -66,7 +66,6 @@ func TestUnsearchedVectorsMakeRoom(t *testing.T) {
 	db.setLimit(0)
 	db.setLimit(whole * 5 / 6) // two of them fit
 	db.check(a)
-	db.warming = 1
 	db.warmOne(b)
 	db.check(c)
 	if s := db.Stats(); s.DiskSearches > 0 || len(db.sets) != 2 {
@@ -107,7 +106,6 @@ func TestManyOwnersNeedMemory(t *testing.T) {
 		t.Errorf("the search loaded the vectors %d times", db.Stats().Loads)
 	}
 	few := db.embed("few", 100, 1, 8)
-	db.warming = 1
 	db.warmOne(many)
 	if resident, _ := db.held(few); resident == 0 {
 		t.Error("after the start, it evicts another collection")

@@ -45,7 +45,8 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 		}
 		return []*load{whole}
 	}
-	// After a start, a large search doesn't wait for its collection's turn. But it mustn't repeat a failed load.
+	// After a start, a large search doesn't wait for its collection's turn. The exception is when a spill file has
+	// just failed to be written, because each search would repeat that load.
 	mayWarm := c.warming > 0 && !c.now().Before(c.retrySpillAt)
 	if whole == nil && mayWarm && r.slowToRead(r.Vectors) {
 		whole = c.startWarming(r.Collection)
@@ -55,7 +56,8 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 	}
 	// The whole collection is on its way. Owners still get their own sets if that is quicker and there is room.
 	mayWait := whole.quickerThanDatabase(r)
-	if mayWait && uint64(r.Vectors) >= r.Collection.Embedded/2 {
+	borrowingIsQuicker := whole.lender.mayLend() && uint64(r.Vectors) < r.Collection.Embedded/2
+	if mayWait && !borrowingIsQuicker {
 		return []*load{whole}
 	}
 	loads := c.startMissing(missing, r, whole.lender)
@@ -68,7 +70,8 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 // quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
 // could be read from the database.
 func (l *load) quickerThanDatabase(r Request) bool {
-	if !l.lender.mayLend() || isClosed(l.slow) {
+	hasFile := l.lender.mayLend() || l.replacedBytes > 0 // a rewrite has a file even if it doesn't lend it
+	if !hasFile || isClosed(l.slow) {
 		return false
 	}
 	return r.slowToRead(r.Vectors) && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded

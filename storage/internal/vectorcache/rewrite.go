@@ -94,7 +94,7 @@ type rewritten struct {
 	at uint64
 	// flatCodes is an index of the kind FlatOnly with a code for each of the rows, or nil.
 	flatCodes *vector.Index
-	// lend says that the old set is gone, so owners have to borrow the new file until the new set is installed.
+	// lend says that owners may borrow the new file until the new set is installed.
 	lend bool
 }
 
@@ -256,10 +256,14 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	// whole collection wait, and searched owners get sets of their own.
 	if c.used+load.bytes > c.opts.LimitBytes {
 		c.remove(old)
-		r.lend = old.searched.After(c.now().Add(-minResidency)) // without searches, save the index's memory
+		// Lending needs a fileIndex, which is worth its memory only if the set was searched lately.
+		r.lend = old.searched.After(c.now().Add(-minResidency))
 		if r.flatCodes != nil {
 			load.bytes += r.flatCodes.Bytes()
 		}
+	}
+	if !r.lend {
+		load.lender.offer(nil)
 	}
 	c.addUsed(load.bytes)
 	return nil
@@ -294,11 +298,9 @@ func openRewritten(r *rewritten, to *lender) (*ownedSet, error) {
 			all = append(all, digests)
 		}
 	}
-	var index *fileIndex
 	if r.lend {
-		index = newFileIndex(set, all)
+		to.offer(newFileIndex(set, all))
 	}
-	to.offer(index)
 	// All chunks but the last have vector.ChunkRows rows, so the rows are numbered without gaps.
 	var row vector.Row
 	for _, run := range r.runs {

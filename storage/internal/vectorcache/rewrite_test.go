@@ -120,10 +120,36 @@ func TestAnImportIsSortedBeforeItsFirstSearch(t *testing.T) {
 		t.Fatal("a set that is searched approximately was rewritten")
 	}
 	old.indexWanted = false
+	db.warming = 1
+	if db.rewriteScattered(); db.awaitLoads(c) != old {
+		t.Fatal("a set was rewritten before it was known whether it wants an index")
+	}
 	db.warm()
 	eventually(t, "a rewrite", func() bool { return db.awaitLoads(c) != old })
 	if db.spans(c) > 2 || !db.check(c) {
 		t.Errorf("an owner's rows are in %d places", db.spans(c))
+	}
+}
+
+func TestALargeOwnerIsNotReadFromTheDatabaseWhileFilesAreSwitched(t *testing.T) {
+	for _, searchedLately := range []bool{false, true} {
+		db, c := newScattered(t, 384, 60) // the old set and the new set don't both fit
+		key := setKey{coll: c.ID, all: true}
+		if searchedLately {
+			db.awaitLoads(c).searched = db.now()
+		}
+		whole := newLoad(0, true)
+		db.loads[key] = whole
+		var r rewritten
+		must(t, db.copyByOwner(key, whole, &r))
+		must(t, db.switchFiles(key, whole, &r))
+
+		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
+		borrows := len(loads) == 1 && loads[0].borrowsFrom != nil
+		waits := len(loads) == 1 && loads[0] == whole
+		if r.lend != searchedLately || borrows != r.lend || waits == borrows {
+			t.Errorf("searched lately: %v; lends: %v, borrows: %v, waits: %v", searchedLately, r.lend, borrows, waits)
+		}
 	}
 }
 
@@ -414,7 +440,10 @@ func TestAStartDoesNotWaitForARewrite(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	db.holdRewrite(c, 1<<40)
 	db.warming = 1
-	db.background.Go(func() { db.warmOne(c) })
+	db.background.Go(func() {
+		db.warmOne(c)
+		db.countWarmed(nil)
+	})
 	eventually(t, "the end of the start", func() bool { return db.Stats().Warming == 0 })
 }
 

@@ -20,8 +20,8 @@ func (c *Cache) Warm(colls []snippet.Collection, done func()) {
 	c.background.Go(func() {
 		for i := range colls {
 			c.warmOne(&colls[i])
+			c.countWarmed(colls)
 		}
-		c.warmIndexes(colls)
 		done()
 	})
 	c.background.Go(c.writeFiles)
@@ -62,13 +62,22 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 		}
 		load = c.loads[key] // there is another load if the spill file is damaged
 	}
-	c.warming--
 }
 
-// warmIndexes starts to build the indexes of the collections whose searches are approximate by default.
-func (c *Cache) warmIndexes(colls []snippet.Collection) {
+// countWarmed records that one more of the collections is loaded. After the last collection it starts the indexes,
+// under the same lock, so that rewriteScattered knows which sets want an index.
+func (c *Cache) countWarmed(colls []snippet.Collection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.warming--
+	if c.warming == 0 {
+		c.warmIndexes(colls)
+	}
+}
+
+// warmIndexes starts to build the indexes of the collections whose searches are approximate by default. The caller
+// holds c.mu.
+func (c *Cache) warmIndexes(colls []snippet.Collection) {
 	for i := range colls {
 		set := c.sets[setKey{coll: colls[i].VectorSpace(), all: true}]
 		if set != nil && colls[i].Approximate && CanApproximate(&colls[i]) {
