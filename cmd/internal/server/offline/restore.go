@@ -213,17 +213,18 @@ func (f *restoreFlags) writeNode(
 	if err != nil {
 		return err
 	}
-	ends, err := archiveEnds(ctx, store, found.ClusterID, others)
-	if err != nil {
-		return err
-	}
 	state, _ := node.fsm.StateHash()
 	parts := node.parts()
 	node.log = nil // Recover closes it
 	if err := cluster.Recover(options, parts); err != nil {
 		return err
 	}
-	f.printLeftOut(warnings, ends, found.ClusterID, last, others)
+	if ends, err := archiveEnds(ctx, store, found.ClusterID, others); err != nil {
+		// The node is complete, and a missing notice isn't worth repeating a long restore.
+		fmt.Fprintf(warnings, "warning: can't tell whether the store has newer data than this state: %v\n", err)
+	} else {
+		f.printLeftOut(warnings, ends, found.ClusterID, last, others)
+	}
 	fmt.Fprintf(report, "done: the state is that of index %d, with hash %s. This node is the new cluster %s: "+
 		"start it, and let the others join it with empty data directories\n", last, state.Sum, node.fsm.ClusterID())
 	// The name is that of the restored state, not of the manifest, because shards may have joined after the backup.

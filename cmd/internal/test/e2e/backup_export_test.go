@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -52,6 +53,44 @@ func TestExportFromTheBackupsOfTwoShards(t *testing.T) {
 		}
 	}
 	nodes[1].Must(http.StatusCreated, http.MethodPut, docs+"/later", ownedBy(0, "text"), nil)
+}
+
+// The default shard's backup names two shards. A third shard has joined since, and its archived log ends first.
+//
+//test:shards
+func TestExportChoosesATimeThatAJoinedShardReaches(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	store, config := scheduledBackups(t)
+	first := startNodeOf(t, "n1", "default", "", "--config", config)
+	first.WaitReady()
+	joining := []string{"--config", config, "--bootstrap-expect", "1", "--join", first.URL}
+	second := startNodeOf(t, "m1", "b", "", joining...)
+	waitSlots(t, []*proctest.Node{first, second})
+	const documents = 10
+	for i := range documents {
+		first.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "text"), nil)
+	}
+	waitBackupOfTwoShards(t, store)
+	third := startNodeOf(t, "o1", "c", "", joining...)
+	waitArchived(t, store, 3, time.Now()) // now each shard has a backup
+	waitArchived(t, store, 3, time.Now()) // and each log reaches past all these backups
+	third.Kill()
+	waitArchived(t, store, 2, time.Now())
+	first.Kill()
+	second.Kill()
+	for _, b := range storedBackups(t, store) {
+		if b.Shard == "default" && len(b.Shards) == 3 {
+			removeBackup(t, store, b)
+		}
+	}
+
+	file := filepath.Join(t.TempDir(), "past.ndjson")
+	out, err := runSnipdb(t, "export", strings.Split(docs, "/")[3], file, "--from", "file://"+store)
+	lines, _ := os.ReadFile(file)
+	if got := strings.Count(string(lines), "\n"); err != nil || got != documents {
+		t.Errorf("%d documents, want %d; %v\n%s", got, documents, err, out)
+	}
 }
 
 //test:shards

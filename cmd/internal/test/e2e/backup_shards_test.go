@@ -188,17 +188,38 @@ func storedBackups(t *testing.T, dir string) []backup.Backup {
 	return all
 }
 
-// waitArchived waits until the archived logs of both shards reach past a point in time.
-func waitArchived(t *testing.T, store string, target time.Time) {
+// removeBackup removes the manifest of a backup from a store.
+func removeBackup(t *testing.T, store string, b backup.Backup) {
 	t.Helper()
-	proctest.Eventually(t, "the logs of both shards are archived", func() error {
+	if err := os.Remove(filepath.Join(store, "backups", b.ClusterID, b.ID)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// waitBackupOfTwoShards waits for the backup that the default shard makes ahead of its schedule when a shard joins.
+func waitBackupOfTwoShards(t *testing.T, store string) {
+	t.Helper()
+	proctest.Eventually(t, "a backup of the default shard names two shards", func() error {
+		for _, b := range storedBackups(t, store) {
+			if b.Shard == "default" && len(b.Shards) == 2 {
+				return nil
+			}
+		}
+		return errNotYet
+	})
+}
+
+// waitArchived waits until the archived logs of a number of shards reach past a point in time.
+func waitArchived(t *testing.T, store string, shards int, target time.Time) {
+	t.Helper()
+	proctest.Eventually(t, "the logs of the shards are archived", func() error {
 		archived := map[string]bool{}
 		for _, b := range storedBackups(t, store) {
 			if n := len(b.Log); n > 0 && b.Log[n-1].Clock.After(target) {
 				archived[b.ClusterID] = true
 			}
 		}
-		if len(archived) < 2 {
+		if len(archived) < shards {
 			return errNotYet
 		}
 		return nil
@@ -303,17 +324,10 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	nodes := []*proctest.Node{n, m}
 	waitSlots(t, nodes)
 	want := allDocuments(t, n)
-	proctest.Eventually(t, "the default shard has made another backup, ahead of its schedule", func() error {
-		for _, b := range storedBackups(t, store) {
-			if b.ClusterID == old.ClusterID && len(b.Shards) == 2 {
-				return nil
-			}
-		}
-		return errNotYet
-	})
+	waitBackupOfTwoShards(t, store)
 	waitRestorable(t, store, time.Now()) // so that shard b has a backup before the target
 	target := time.Now()
-	waitArchived(t, store, target)
+	waitArchived(t, store, 2, target)
 	n.Kill()
 	m.Kill()
 	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
@@ -321,9 +335,7 @@ func TestRestoreSoonAfterAShardHasJoined(t *testing.T) {
 	// The same from the old backup and the log after it, as if the node had died before its next backup.
 	for _, b := range storedBackups(t, store) {
 		if b.ClusterID == old.ClusterID && b.ID != old.ID {
-			if err := os.Remove(filepath.Join(store, "backups", b.ClusterID, b.ID)); err != nil {
-				t.Fatal(err)
-			}
+			removeBackup(t, store, b)
 		}
 	}
 	sameDocuments(t, allDocuments(t, restoreShards(t, store)[0]), want)
@@ -389,7 +401,7 @@ func TestRestoreShardsToAPointInTime(t *testing.T) {
 	})
 	waitRestorable(t, store, time.Now()) // so that there is a backup before the target
 	target := time.Now()
-	waitArchived(t, store, target)
+	waitArchived(t, store, 2, target)
 	close(stop)
 	writers.Wait()
 	for _, n := range nodes {
