@@ -52,6 +52,8 @@ type load struct {
 	// set after startLoad while Cache.mu is still held, because the load's goroutine begins by taking that lock.
 	borrowsFrom *lender
 	dimension   int
+	// scansEarly is set with borrowsFrom. It lets the load read its owner's digests while the file is being indexed.
+	scansEarly bool
 	// abandoned says that the set isn't wanted any more, for example because its collection was deleted or purged.
 	abandoned bool
 	// cancel ends the load of a single owner early.

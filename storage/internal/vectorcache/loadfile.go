@@ -153,6 +153,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 		return nil, errFileUseless // there is no file yet, or it can't be read
 	}
 	load.lender.offer(s.index)
+	c.awaitBorrowers(load.lender)
 	missing, err := s.match(c, v, coll)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -31,6 +32,16 @@ func (l *lender) offer(index *fileIndex) {
 	l.once.Do(func() { close(l.offered) })
 }
 
+// awaitOffer waits until the file is indexed, or until it is known that there is no file. The error is ctx's.
+func (l *lender) awaitOffer(ctx context.Context) error {
+	select {
+	case <-l.offered:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 // intactFile returns the offered file, or nil if there is none or if it is damaged.
 func (l *lender) intactFile() *fileIndex {
 	if index := l.index.Load(); index != nil && !index.source.Damaged() {
@@ -51,18 +62,48 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
+// maxBorrowerWait bounds awaitBorrowers. After this time, a search with the default timeout has given up.
+const maxBorrowerWait = 10 * time.Second
+
+// awaitBorrowers leaves the CPUs to the owners' loads that have queued up while the file was being indexed, because
+// their searches have already used up part of their time. Later borrowers aren't awaited, so that a stream of searches
+// can't starve the collection's load.
+func (c *Cache) awaitBorrowers(from *lender) {
+	var borrowers []*load
+	c.mu.Lock()
+	for _, load := range c.loads {
+		if load.borrowsFrom == from {
+			borrowers = append(borrowers, load)
+		}
+	}
+	c.mu.Unlock()
+
+	ctx, cancel := context.WithTimeout(c.ctx, maxBorrowerWait)
+	defer cancel()
+	for _, load := range borrowers {
+		select {
+		case <-load.done:
+		case <-ctx.Done():
+		}
+	}
+}
+
 // borrowOwner loads one owner's vectors from the file of load.borrowsFrom. The error is errFileUseless if the caller
 // should read the stored vectors instead. The memory for those is then reserved.
 func (c *Cache) borrowOwner(ctx context.Context, v View, key setKey, load *load) (*ownedSet, error) {
-	// The digests are read first, because the lender may still be indexing the file.
+	// All borrowers need the file's index, and one goroutine builds it. A crowd of scans would leave that goroutine
+	// little CPU time, so only the longest scans run beside it.
+	if !load.scansEarly {
+		if err := load.borrowsFrom.awaitOffer(ctx); err != nil {
+			return nil, err
+		}
+	}
 	stored, err := ownerDigests(ctx, v, key)
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case <-load.borrowsFrom.offered:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	if err := load.borrowsFrom.awaitOffer(ctx); err != nil {
+		return nil, err
 	}
 	var rows []vector.Row
 	var missing []Key

@@ -15,6 +15,10 @@ const (
 	indexedRowsPerCost = 4
 )
 
+// earlyScanShare says which borrowers don't wait for the file's index before they read their digests: those with at
+// least 1/earlyScanShare of the collection. Their scans take about as long as the indexing, and would end last.
+const earlyScanShare = 16
+
 // missingSet is an owner's set that a search needs and the cache lacks, with an estimate of its number of vectors.
 type missingSet struct {
 	key     setKey
@@ -118,6 +122,7 @@ func (c *Cache) startMissing(missing []missingSet, r Request, from *lender) (loa
 			if borrow {
 				load.borrowsFrom = from
 				load.dimension = r.Collection.Dimension
+				load.scansEarly = uint64(m.vectors)*earlyScanShare >= r.Collection.Embedded
 			}
 		}
 		loads = append(loads, load)
