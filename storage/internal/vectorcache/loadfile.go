@@ -152,8 +152,11 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	if err != nil {
 		return nil, errFileUseless // there is no file yet, or it can't be read
 	}
+	startedOver := isClosed(load.lender.offered)
 	load.lender.offer(s.index)
-	c.awaitBorrowers(load.lender)
+	if !startedOver { // borrowers queue up only for the first offer
+		c.awaitBorrowers(load.lender)
+	}
 	missing, err := s.match(c, v, coll)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package vectorcache
 
 import (
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,13 +56,16 @@ func TestTheCollectionsCheckWaitsOnlyForQueuedBorrowersAndNotForEver(t *testing.
 			db.writeAll()
 			db.restart()
 			whole := newLoad(0, false)
-			borrow := func(i int) *load {
+			borrow := func(bytes int) *load {
 				db.mu.Lock()
 				defer db.mu.Unlock()
-				borrower := newLoad(0, false)
+				borrower := newLoad(int64(bytes), false)
 				borrower.borrowsFrom = whole.lender
-				db.loads[setKey{coll: c.ID, owner: owner(i)}] = borrower
+				db.loads[setKey{coll: c.ID, owner: owner(bytes)}] = borrower
 				return borrower
+			}
+			for i := range runtime.GOMAXPROCS(0) - 1 {
+				borrow(100 + i) // these large loads never end, and are too few to keep all CPUs busy
 			}
 			queued := borrow(0)
 			time.AfterFunc(borrowing, func() { close(queued.done) })

@@ -1,7 +1,10 @@
 package vectorcache
 
 import (
+	"cmp"
 	"context"
+	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -76,7 +79,11 @@ func (c *Cache) awaitBorrowers(from *lender) {
 			borrowers = append(borrowers, load)
 		}
 	}
+	slices.SortFunc(borrowers, func(a, b *load) int { return cmp.Compare(a.bytes, b.bytes) })
 	c.mu.Unlock()
+	// Each borrower uses one CPU, so waiting for the largest few would leave the other CPUs idle.
+	tooFew := runtime.GOMAXPROCS(0) - 1
+	borrowers = borrowers[:max(len(borrowers)-tooFew, 0)]
 
 	ctx, cancel := context.WithTimeout(c.ctx, maxBorrowerWait)
 	defer cancel()

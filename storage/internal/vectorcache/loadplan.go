@@ -16,7 +16,7 @@ const (
 )
 
 // earlyScanShare says which borrowers don't wait for the file's index before they read their digests: those with at
-// least 1/earlyScanShare of the collection. Their scans take about as long as the indexing, and would end last.
+// least 1/earlyScanShare of the collection. Their scans take at least as long as the indexing, and would end last.
 const earlyScanShare = 16
 
 // missingSet is an owner's set that a search needs and the cache lacks, with an estimate of its number of vectors.
@@ -49,8 +49,8 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 		}
 		return []*load{whole}
 	}
-	// After a start, a large search doesn't wait for its collection's turn. The exception is when a spill file has
-	// just failed to be written, because each search would repeat that load.
+	// After a start, a large search doesn't wait for its collection's turn. But not just after a load has failed to
+	// write its spill file, or each search would repeat that load.
 	mayWarm := c.warming > 0 && !c.now().Before(c.retrySpillAt)
 	if whole == nil && mayWarm && r.slowToRead(r.Vectors) {
 		whole = c.startWarming(r.Collection)

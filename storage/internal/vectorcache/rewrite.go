@@ -253,7 +253,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(len(r.runs))*bytesPerOwner
 	c.spillDownTo(c.loadLimit()-load.bytes, c.now())
 	// If both sets don't fit into memory, the old set is removed now. Until the new set is installed, searches of the
-	// whole collection wait, and searched owners get sets of their own.
+	// whole collection wait, and most searched owners get sets of their own (chooseLoads).
 	if c.used+load.bytes > c.opts.LimitBytes {
 		c.remove(old)
 		// Lending needs a fileIndex, which is worth its memory only if the set was searched lately.

@@ -439,12 +439,12 @@ func TestAStartBuildsTheIndexOfSpilledVectors(t *testing.T) {
 func TestAStartDoesNotWaitForARewrite(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	db.holdRewrite(c, 1<<40)
-	db.warming = 1
+	warmed := make(chan struct{})
 	db.background.Go(func() {
 		db.warmOne(c)
-		db.countWarmed(nil)
+		close(warmed)
 	})
-	eventually(t, "the end of the start", func() bool { return db.Stats().Warming == 0 })
+	eventually(t, "the end of the start", func() bool { return isClosed(warmed) })
 }
 
 func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {

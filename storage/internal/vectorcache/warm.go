@@ -64,7 +64,7 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 	}
 }
 
-// countWarmed records that one more of the collections is loaded. After the last collection it starts the indexes,
+// countWarmed records that Warm has finished with one more collection. After the last collection it starts the indexes,
 // under the same lock, so that rewriteScattered knows which sets want an index.
 func (c *Cache) countWarmed(colls []snippet.Collection) {
 	c.mu.Lock()

@@ -62,8 +62,8 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 		return fmt.Errorf("backup %s is of shard %s: in --cluster or --backup, name the shard %s",
 			found.ID, found.Shard, shards.Default)
 	}
-	// find has filled in a time. Reset it, so that restoreNode can choose an earlier time if a shard has joined since
-	// the backup.
+	// find may have filled in a time. Reset it, so that restoreNode can choose an earlier time if a shard has joined
+	// since the backup.
 	first.target = target
 	if err := p.restoreShard(ctx, shards.Default, &first); err != nil {
 		return err

@@ -73,6 +73,7 @@ func TestExportChoosesATimeThatAJoinedShardReaches(t *testing.T) {
 	}
 	waitBackupOfTwoShards(t, store)
 	third := startNodeOf(t, "o1", "c", "", joining...)
+	waitSlotsOfShards(t, []*proctest.Node{first, second, third}, 3)
 	waitArchived(t, store, 3, time.Now()) // now each shard has a backup
 	waitArchived(t, store, 3, time.Now()) // and each log reaches past all these backups
 	third.Kill()

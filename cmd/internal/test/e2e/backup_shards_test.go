@@ -47,8 +47,14 @@ func startBothShards(t *testing.T, args ...string) []*proctest.Node {
 // waitSlots waits until both shards have slots and no slot is moving.
 func waitSlots(t *testing.T, nodes []*proctest.Node) {
 	t.Helper()
+	waitSlotsOfShards(t, nodes, 2)
+}
+
+// waitSlotsOfShards waits until the nodes know a number of shards, each shard has slots, and no slot is moving.
+func waitSlotsOfShards(t *testing.T, nodes []*proctest.Node, shards int) {
+	t.Helper()
 	for _, n := range nodes {
-		proctest.Eventually(t, n.ID+" says that both shards have slots", func() error {
+		proctest.Eventually(t, n.ID+" says that all shards have slots", func() error {
 			status, err := n.Status()
 			if err != nil {
 				return err
@@ -58,7 +64,7 @@ func waitSlots(t *testing.T, nodes []*proctest.Node) {
 					return fmt.Errorf("%+v", status.Shards)
 				}
 			}
-			if len(status.Shards) != 2 {
+			if len(status.Shards) != shards {
 				return errNotYet
 			}
 			return nil
