@@ -42,7 +42,7 @@ func getReady(c *call) (*reply, error) {
 	}
 	ready := wire.Ready{Status: "ok", Node: c.s.backend.NodeID(), Role: string(c.s.role())}
 	if n := c.s.backend.Loading(); n > 0 {
-		ready.Loading = fmt.Sprintf("the vectors of %d collections; their first searches by vector wait for them", n)
+		ready.Loading = fmt.Sprintf("the vectors of %d collections; searches by vector are slower meanwhile", n)
 	}
 	err = c.s.backend.Ready()
 	if err == nil && slices.ContainsFunc(readyParams, c.params.Has) {

@@ -111,7 +111,8 @@ var sentinels = []struct {
 	{snippet.ErrIndexing, wire.CodeNotReady,
 		"this node is still indexing this collection; ask another node, or try again in a moment"},
 	{snippet.ErrSlow, wire.CodeTimeout,
-		"the search did not finish before the deadline, because it covers many documents or a node is slow or down; " +
+		"the search did not finish before the deadline, because it covers many documents, " +
+			"a node is slow or down, or a node is still loading its vectors after a start; " +
 			"allow more time (X-Snipdb-Timeout), or check the nodes with snipctl doctor"},
 	{contract.ErrExpired, wire.CodeTimeout,
 		"the deadline passed before the write was proposed; nothing was written. " +
