@@ -13,16 +13,15 @@ type fileIndex struct {
 	chunks    []*vector.Chunk
 	// digests has the XXH64 of the vectors, by chunk.
 	digests [][]uint64
-	// slots is a hash table of length 1 << (64 - shift). A slot has a row plus one, or 0 if it is free.
+	// slots is a hash table with open addressing, whose length is a power of two. A slot has a row plus one, or 0 if it
+	// is free.
 	slots []uint32
-	shift int
 }
 
 // newFileIndex indexes a set that has only the chunks of its spill file so far. digests are the results of AddSpilled.
 func newFileIndex(set *ownedSet, digests [][]uint64) *fileIndex {
 	x := &fileIndex{source: set.file.File, dimension: set.dimension, chunks: set.Chunks(), digests: digests}
-	x.shift = 64 - bits.Len(uint(set.Len()+set.Len()/2+1))
-	x.slots = make([]uint32, 1<<(64-x.shift))
+	x.slots = make([]uint32, 1<<bits.Len(uint(set.Len()+set.Len()/2+1)))
 	for i, chunk := range x.chunks {
 		for row := range chunk.Len() {
 			x.insert(vector.RowAt(i, row), chunk.Number(row), digests[i][row])
@@ -31,13 +30,16 @@ func newFileIndex(set *ownedSet, digests [][]uint64) *fileIndex {
 	return x
 }
 
-// home returns the first slot that a vector may have. Collisions are resolved by linear probing.
-func (x *fileIndex) home(number, digest uint64) uint64 {
-	const golden = 0x9e3779b97f4a7c15 // the product's high bits depend on all bits
-	return (number + digest) * golden >> x.shift
-}
+// home returns the first slot that a vector may have. Snippet numbers are mostly consecutive, so using them unhashed
+// causes few collisions, and the vectors of a document share a CPU cache line.
+func (x *fileIndex) home(number uint64) uint64 { return number & uint64(len(x.slots)-1) }
 
-func (x *fileIndex) slotAfter(slot uint64) uint64 { return (slot + 1) & uint64(len(x.slots)-1) }
+// slotAfter returns the slot to try after a collision. This is random probing with a linear congruential generator,
+// which soon leaves a long run of consecutive numbers. The multiplier 5 and an odd increment make it reach all slots.
+// The increment comes from the digest, so the many versions of an often replaced vector don't collide again.
+func (x *fileIndex) slotAfter(slot, digest uint64) uint64 {
+	return (5*slot + (digest | 1)) & uint64(len(x.slots)-1)
+}
 
 // blindProbes is how many occupied slots insert passes without looking at their rows. Each look is a CPU cache miss,
 // and a few duplicates do no harm. Looking at the later slots keeps a vector that was stored very often from filling
@@ -46,12 +48,12 @@ const blindProbes = 16
 
 // insert adds a row to the hash table.
 func (x *fileIndex) insert(row vector.Row, number, digest uint64) {
-	slot := x.home(number, digest)
+	slot := x.home(number)
 	for probes := 0; x.slots[slot] != 0; probes++ {
 		if probes >= blindProbes && x.holds(vector.Row(x.slots[slot]-1), number, digest) {
 			return
 		}
-		slot = x.slotAfter(slot)
+		slot = x.slotAfter(slot, digest)
 	}
 	x.slots[slot] = uint32(row) + 1
 }
@@ -62,7 +64,7 @@ func (x *fileIndex) find(number, digest uint64, guess vector.Row) (_ vector.Row,
 	if x.holds(guess, number, digest) {
 		return guess, true
 	}
-	for slot := x.home(number, digest); x.slots[slot] != 0; slot = x.slotAfter(slot) {
+	for slot := x.home(number); x.slots[slot] != 0; slot = x.slotAfter(slot, digest) {
 		if row := vector.Row(x.slots[slot] - 1); x.holds(row, number, digest) {
 			return row, true
 		}
