@@ -84,9 +84,9 @@ type Options struct {
 	// CloseTimeout bounds how long Close waits for pinned views; 0 is 30 s.
 	CloseTimeout time.Duration
 	// NewSearchQueue makes a queue that lets permits searches run at once, and up to reserve more for owners who
-	// hold few permits. NewShared calls it for the queues of searches, lists and counts, and Open for that of the
-	// searches that scan the stored vectors. With nil, searches wait in the order of their arrival, without a reserve,
-	// and lists and counts don't wait.
+	// hold few permits. NewShared calls it for the queues of searches, lists and counts, and Open for those of the
+	// searches that scan many vectors. With nil, searches wait in the order of their arrival, without a reserve, and
+	// lists and counts don't wait.
 	NewSearchQueue func(permits, reserve int) SearchQueue
 }
 

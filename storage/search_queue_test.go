@@ -5,8 +5,11 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/internal/searchqueue"
+	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -43,5 +46,37 @@ func TestSearchesWaitInTheQueuesOfTheOptions(t *testing.T) {
 	want := []string{"acquire " + ranking, "release " + ranking, "acquire " + scan, "release " + scan}
 	if !slices.Equal(calls, want) {
 		t.Errorf("the calls are %q, want %q", calls, want)
+	}
+}
+
+//test:long
+func TestALargeOwnersLaterSearchesAreThrottledWhileItsCollectionLoads(t *testing.T) {
+	var calls []string
+	o := small()
+	o.NewSearchQueue = func(permits, reserve int) SearchQueue {
+		if (searchqueue.Limits{Permits: permits, Reserve: reserve}) == searchqueue.Ranking {
+			return loggedQueue{"ranking", &calls}
+		}
+		return loggedQueue{"throttle", &calls}
+	}
+	db := openDB(t, t.TempDir(), o)
+	embed(t, db, "c", vector.ParallelRows, 1, 8)
+	v, err := db.View()
+	must(t, err)
+	coll, err := v.Collection("c")
+	v.Close()
+	must(t, err)
+	db.vectors.Close()
+	db.vectors = vectorcache.New(heldVectorDB{vectorDB{db}, t.Context().Done()}, db.vectorOptions())
+	db.vectors.Warm([]snippet.Collection{*coll}, func() {})
+	eventually(t, "the load", func() bool { return db.vectors.Loading(coll) })
+
+	for range 2 {
+		mustSearch(t, db, "c", snippet.Search{Vector: testVector(8, 1), Owners: []snippet.Owner{owner(0)}})
+	}
+	got := strings.ReplaceAll(strings.Join(calls, ", "), " for "+owner(0).ID, "")
+	want := "acquire ranking, release ranking, acquire throttle, acquire ranking, release ranking, release throttle"
+	if got != want {
+		t.Errorf("the calls are %q, want %q", got, want)
 	}
 }

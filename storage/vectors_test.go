@@ -54,7 +54,7 @@ func reopenVectors(db *DB, change func(o *vectorcache.Options)) {
 	db.vectors = vectorcache.New(vectorDB{db}, o)
 }
 
-// heldVectorDB holds up the load of a whole collection before it checks the spill file, until resume is closed.
+// heldVectorDB holds up the load of a whole collection before it reads the database, until resume is closed.
 type heldVectorDB struct {
 	vectorcache.Database
 	resume <-chan struct{}
@@ -68,6 +68,15 @@ type heldVectorView struct {
 func (db heldVectorDB) View() (vectorcache.View, error) {
 	v, err := db.Database.View()
 	return heldVectorView{v, db.resume}, err
+}
+
+func (v heldVectorView) Vectors(
+	coll uint32, owner *snippet.Owner, split bool,
+) ([]vectorcache.Scan[snippet.Vector], error) {
+	if owner == nil {
+		<-v.resume
+	}
+	return v.View.Vectors(coll, owner, split)
 }
 
 func (v heldVectorView) Digests(coll uint32, owner *snippet.Owner) ([]vectorcache.Scan[uint64], error) {

@@ -32,7 +32,7 @@ func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (S
 		if err := ctx.Err(); err != nil {
 			return Search{}, err
 		}
-		x, err := tryBegin(ctx, from, coll, q, staleVectors >= vectorCacheTries)
+		x, err := tryBegin(ctx, from, coll, q, staleVectors)
 		switch {
 		case errors.Is(err, vectorcache.ErrStale):
 			// The vectors were loaded from a newer state than the view, often because this search asked for them.
@@ -55,8 +55,8 @@ func (s Search) View() View { return s.x.view.View }
 // Close closes the view.
 func (s Search) Close() { s.x.close() }
 
-// tryBegin is one attempt of Begin. With uncached, the search doesn't use the vector cache.
-func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search, uncached bool) (*searcher, error) {
+// tryBegin is one attempt of Begin. staleVectors counts the earlier attempts that got vectorcache.ErrStale.
+func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search, staleVectors int) (*searcher, error) {
 	// The view and the state of the text index can't be taken atomically. So this works like a seqlock: they match if
 	// the index has counted no swap between here and the end of prepare (invariant W2).
 	swaps := from.Text.Swaps()
@@ -74,7 +74,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 		docsByNumber: map[uint64]*foundDocument{},
 		textScores:   textScores{},
 	}
-	x.uncached = uncached
+	x.staleVectors = staleVectors
 	x.coll, err = v.Collection(coll)
 	if err == nil && x.coll != nil {
 		err = x.prepare()

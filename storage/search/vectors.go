@@ -21,8 +21,10 @@ type vectorSide struct {
 	// translates the owner numbers of its matches.
 	cached *vector.Search
 	owners []snippet.Owner
-	// uncached: the search doesn't use the cache (vectorCacheTries).
-	uncached bool
+	// staleVectors counts the earlier attempts of this search that got vectorcache.ErrStale.
+	staleVectors int
+	// throttle is nil unless the search must leave CPU time to a load of vectors.
+	throttle *vectorcache.Throttle
 	// approximate: the search may use the approximate index. approximated: it did, so a better hit may be missing.
 	approximate, approximated bool
 	// quantized: hits are ranked by their quantized scores (fusion.go).
@@ -69,7 +71,7 @@ func (x *searcher) prepareVectors() error {
 		x.fusionScores = make(map[uint64]float64, fusedHits)
 		x.textScores = make(textScores, fusedHits)
 	}
-	if x.uncached {
+	if x.staleVectors >= vectorCacheTries {
 		return nil
 	}
 	allowed := (x.q.Approximate || x.coll.Approximate) && !x.q.Exact
@@ -83,6 +85,7 @@ func (x *searcher) prepareVectors() error {
 		OwnerCount:   int64(len(x.knownOwners)),
 		Index:        x.view.Index(),
 		Approximate:  x.approximate,
+		Retried:      x.staleVectors > 0,
 	}
 	if wholeCollection {
 		request.OwnerCount = x.counts.Owners()
@@ -93,6 +96,7 @@ func (x *searcher) prepareVectors() error {
 	}
 	if snapshot != nil { // otherwise the cache has no room, and the search reads the stored vectors
 		x.owners = snapshot.Owners
+		x.throttle = snapshot.Throttle
 		x.cached = &vector.Search{Query: x.query, Scopes: snapshot.Scopes, MinBound: x.minSimilarity(),
 			ByScore: x.quantized}
 	}

@@ -367,8 +367,8 @@ func (p *prober) scanList(at int) {
 // addCandidates keeps those of a kernel's candidates that the view sees.
 func (p *prober) addCandidates(found []C.snip_candidate) {
 	for _, f := range found {
-		if p.scope.sees(Row(f.row)) {
-			p.candidates = append(p.candidates, candidate{Row(f.row), float32(f.estimate), float32(f.upper)})
+		if row := p.scope.Index.rowOf(handle(f.row)); p.scope.sees(row) {
+			p.candidates = append(p.candidates, candidate{row, float32(f.estimate), float32(f.upper)})
 		}
 	}
 }

@@ -197,7 +197,7 @@ func TestScansWithCodesEqualPlainScans(t *testing.T) {
 			r := rand.New(rand.NewPCG(uint64(seed), uint64(m)))
 			loaded, dim := 4*ChunkRows, []int{1, 7, 64, 100, 129}[r.IntN(5)]
 			if seed%len(metrics) == m { // enough for several workers
-				loaded, dim = parallelRows+ChunkRows, min(dim, 33)
+				loaded, dim = ParallelRows+ChunkRows, min(dim, 33)
 			}
 			vectors := shape.vectors(r, loaded+commits*changes, dim, metric)
 			// A set that was loaded in parts has chunks of any size.

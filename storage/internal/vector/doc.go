@@ -12,11 +12,13 @@
 //	view.go         the rows that a log index sees, and the lookup by snippet number
 //	spill.go        the rows in a spill file
 //	mapped.go       reading single rows from that file
+//	copier.go       copying the rows in another order
 //	borrow.go       a set whose rows are in another set's file
 //	search.go       the exact search, with or without a filter
 //	codes.go        its first pass over 4-bit codes
 //	index.go        training and building the inverted lists
 //	assignments.go  the stored form of an index
+//	move.go         keeping an index when the rows get another order
 //	flat.go         the flat index, for searches with a selective filter
 //	approximate.go  the search of the inverted lists or the flat index
 //	shortlist.go    the search of a flat index without lists

@@ -26,8 +26,6 @@ import (
 type flatSegment struct {
 	codes []uint8
 	words []flatWord
-	// from is a lower bound: no code in the segment belongs to an earlier row.
-	from Row
 }
 
 // flatWord says which of 64 snippet numbers have codes. It is a rank dictionary, so unused numbers take no memory.
@@ -43,9 +41,9 @@ const (
 	segmentWords = 1024
 	// flatWordBytesPerCode estimates the memory that the flatWords take per code while the index is being built.
 	flatWordBytesPerCode = 1
-	// rowFieldBytes is the size of the field that follows each code in an index with lists. The field holds the
-	// vector's row, padded so that a code of 384 dimensions fills one cache line. A FlatOnly index omits the field to
-	// save memory, and looks the row up by the snippet number.
+	// rowFieldBytes is the size of the field that follows each code in an index with lists. The field holds the handle
+	// of the vector's row, padded so that a code of 384 dimensions fills one cache line. A FlatOnly index omits the
+	// field to save memory, and looks the row up by the snippet number.
 	rowFieldBytes = 8
 )
 
@@ -56,8 +54,10 @@ func codeBytes(dim int, kind IndexKind) int {
 	return C.sizeof_snip_code + dim/8 + rowFieldBytes
 }
 
-// rowInCode returns the row field of a code.
-func rowInCode(code []uint8) *Row { return (*Row)(unsafe.Pointer(&code[len(code)-rowFieldBytes])) }
+// handleInCode returns the row field of a code.
+func handleInCode(code []uint8) *handle {
+	return (*handle)(unsafe.Pointer(&code[len(code)-rowFieldBytes]))
+}
 
 // numberOf returns the snippet number of the code with an id.
 func (s *flatSegment) numberOf(id int32) uint64 {
@@ -86,7 +86,7 @@ func (x *Index) reserveCodes(v *View, from Row) func(Row) []uint8 {
 			words[i] = flatWord{index: index, present: present[index], first: int32(codes)}
 			codes += bits.OnesCount64(present[index])
 		}
-		added = append(added, flatSegment{codes: allocate[uint8](codes * size), words: words, from: from})
+		added = append(added, flatSegment{codes: allocate[uint8](codes * size), words: words})
 		x.bytes += int64(codes*size + len(memoryOf(words)))
 	}
 	x.segments = slices.Concat(x.segments, added)
@@ -119,50 +119,22 @@ func buildFlatOnly(ctx context.Context, v *View, vectors int) (*Index, error) {
 	return x, nil
 }
 
-// extendFlatOnly implements Extend for a FlatOnly index. It leaves x unchanged, so it may be called on the same index
-// several times, even with a view that is older than the index.
+// extendFlatOnly implements Extend for a FlatOnly index.
 func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
 	next := *x
 	next.end = max(x.end, v.end)
-	next.logIndex = max(x.logIndex, v.index)
+	next.logIndex = v.index
 	codeOf := next.reserveCodes(v, x.end)
 	w := newWorkspace(x.codebook)
 	err := w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
 		w.encodeFlat(codeOf(row))
 		next.added++
+		next.encoded++
 	})
 	if err != nil {
 		return nil, err
 	}
 	return &next, nil
-}
-
-// FlatCodesOf prepares a FlatOnly index for MovedTo. The result has a code for each row of v. It omits the segments
-// that hold only rows added after v, because the new set encodes those rows again. The error is ErrDamaged or ctx's.
-func (x *Index) FlatCodesOf(ctx context.Context, v *View) (*Index, error) {
-	cut := *x
-	cut.segments = nil
-	for _, segment := range x.segments {
-		if segment.from < v.end {
-			cut.segments = append(cut.segments, segment)
-			continue
-		}
-		cut.bytes -= int64(len(segment.codes) + len(memoryOf(segment.words)))
-		cut.added -= len(segment.codes) / codeBytes(x.dim, x.kind)
-	}
-	return cut.extendFlatOnly(ctx, v)
-}
-
-// MovedTo returns an index of the kind FlatOnly for a set that has the same vectors in another order. The two indexes
-// share their codes, which don't refer to rows.
-func (x *Index) MovedTo(s *Set) *Index {
-	moved := *x
-	moved.end = s.end()
-	moved.segments = slices.Clone(x.segments)
-	for i := range moved.segments {
-		moved.segments[i].from = 0
-	}
-	return &moved
 }
 
 // scanFlat finds the candidates among all codes that pass the filter, and rescores the likeliest as it goes.
@@ -201,7 +173,7 @@ func (p *prober) scanCodes(afterBatch func(from int) (floor float32, err error))
 			n := C.snip_flat_scan(level, (*C.uint8_t)(&segment.codes[0]), (*C.int32_t)(&ids[0]), C.int(len(ids)),
 				C.int(p.dim), C.int(size), (*C.int8_t)(&p.flatQuery[0]), &probe, &p.found[0])
 			for i := range n {
-				p.found[i].row = C.uint32_t(p.rowOfCode(&segment, int(p.found[i].row), size))
+				p.found[i].row = C.uint32_t(p.handleOfCode(&segment, int(p.found[i].row), size))
 			}
 			p.addCandidates(p.found[:n])
 			floor, err := afterBatch(from)
@@ -214,18 +186,19 @@ func (p *prober) scanCodes(afterBatch func(from int) (floor float32, err error))
 	return nil
 }
 
-// rowOfCode returns the row that a segment's code belongs to, or noRow. size is the size of one code in bytes.
-func (p *prober) rowOfCode(segment *flatSegment, id, size int) Row {
+// handleOfCode returns the handle of the row that a segment's code belongs to. size is the size of one code in bytes.
+// In a FlatOnly index, a handle equals its row, which may be noRow.
+func (p *prober) handleOfCode(segment *flatSegment, id, size int) handle {
 	if p.scope.Index.kind != FlatOnly {
-		return *rowInCode(segment.codes[id*size:][:size])
+		return *handleInCode(segment.codes[id*size:][:size])
 	}
 	// The code may belong to a vector that has been replaced, in which case the lookup finds the new vector. That is a
 	// needless but harmless candidate if the new vector is indexed. If it isn't, it must be skipped: the search has
 	// already scanned the unindexed rows, and would find the vector twice.
 	if row := p.scope.find(segment.numberOf(int32(id))); row < p.scope.Index.end {
-		return row
+		return handle(row)
 	}
-	return noRow
+	return handle(noRow)
 }
 
 // selectCodes returns the ids of the codes that pass the filter, until it has enough, and the words that it has left.

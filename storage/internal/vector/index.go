@@ -42,12 +42,15 @@ type Index struct {
 	kind  IndexKind
 	// segments have the flat codes.
 	segments []flatSegment
+	rowMap
 	// end is the first row that isn't indexed, and logIndex is that of the view whose rows were indexed last.
 	end      Row
 	logIndex uint64
 	// added counts the vectors that were assigned to lists since the training.
 	added int
-	bytes int64
+	// encoded is the result of Encoded.
+	encoded int
+	bytes   int64
 }
 
 // IndexKind says which parts an index has. Each kind needs less memory than the one before it.
@@ -152,7 +155,7 @@ func (x *Index) Outdated(vectors int) bool {
 }
 
 // Behind returns about how many rows of a view are not indexed.
-func (x *Index) Behind(v *View) int { return max(int(v.end)-int(x.end), 0) }
+func (x *Index) Behind(v *View) int { return v.RowsFrom(x.end) }
 
 // BuildIndex trains, builds and calibrates the index of a view with the given number of vectors.
 // stored may read a later state than the view. The error is ErrDamaged, stored's or ctx's.
@@ -206,7 +209,11 @@ func (x *Index) Assignments(v *View) *Assignments {
 	for id, list := range x.lists {
 		for entry := range list.entries {
 			block := (*C.snip_block)(unsafe.Pointer(&list.blocks[entry/C.SNIP_BLOCK*blockBytes(x.dim)]))
-			a := &byRow[block.rows[entry%C.SNIP_BLOCK]]
+			row := x.rowOf(handle(block.rows[entry%C.SNIP_BLOCK]))
+			if row == noRow {
+				continue
+			}
+			a := &byRow[row]
 			// A row is in up to two lists, so keep the one that was found before.
 			a[1] = a[0]
 			a[0] = uint16(id + 1)
@@ -270,14 +277,15 @@ func (x *Index) extend(ctx context.Context, v *View, assigned []assignment) (*In
 	}
 	// The second pass encodes the rows.
 	err = w.eachRow(ctx, v, x.end, func(Row) bool { return true }, func(row Row) {
+		next.encoded++
 		if x.hasFlatCodes() {
 			code := codeOf(row)
 			w.encodeFlat(code)
-			*rowInCode(code) = row
+			*handleInCode(code) = x.handleOf(row)
 		}
 		for _, id := range assigned[row-x.end] {
 			if id > 0 {
-				w.encode(&next.lists[id-1], int(id-1), row, v.number(row))
+				w.encode(&next.lists[id-1], int(id-1), x.handleOf(row), v.number(row))
 			}
 		}
 	})
@@ -564,7 +572,7 @@ func (w *workspace) assign() assignment {
 }
 
 // encode appends the vector to a list that has room for it.
-func (w *workspace) encode(list *invertedList, id int, row Row, number uint64) {
+func (w *workspace) encode(list *invertedList, id int, row handle, number uint64) {
 	_ = list.blocks[listBytes(list.entries+1, w.dim)-1] // the kernel doesn't check bounds
 	C.snip_encode(floats(w.x), C.float(w.offset), (*C.int8_t)(&w.centroids[id*w.dim]), C.float(w.scales[id]),
 		C.int(w.dim), C.uint32_t(row), C.uint32_t(number), (*C.uint8_t)(&list.blocks[0]), C.int(list.entries))

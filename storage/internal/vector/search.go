@@ -68,9 +68,9 @@ type Search struct {
 	broad bool
 }
 
-// parallelRows is the number of rows from which a scan uses all CPUs. Fewer take one CPU about a millisecond, and on a
+// ParallelRows is the number of rows from which a scan uses all CPUs. Fewer take one CPU about a millisecond, and on a
 // busy machine waiting for the others would take longer.
-const parallelRows = 20_000
+const ParallelRows = 20_000
 
 // lookupCost is how many rows can be tested against a dense filter in the time of one lookup by snippet number.
 const lookupCost = 12
@@ -120,7 +120,7 @@ func (s *Search) Best(ctx context.Context, depth int) ([]Match, error) {
 		sc.scanNumbers(ctx, s.Filter.All())
 	case s.Filter == nil && s.Only != nil && lookups <= rows:
 		sc.scanNumbers(ctx, slices.Values(s.Only))
-	case min(rows, selected) < parallelRows:
+	case min(rows, selected) < ParallelRows:
 		for scope, span := range s.spans {
 			// Spans of owners may be single rows, so the context is checked only before a long one.
 			if span.To-span.From >= minRunRows && ctx.Err() != nil {

@@ -6,7 +6,6 @@ import "C"
 import (
 	"errors"
 	"hash/crc32"
-	"iter"
 	"os"
 	"slices"
 	"sync"
@@ -237,42 +236,6 @@ func (c *Chunk) Read(buffer Block) Block {
 		r.data().copyTo(c.rowIn(buffer, i))
 	}
 	return buffer[:c.blockBytes()]
-}
-
-// Gather copies the visible rows of some spans into full chunks, and calls emit for each chunk. The chunk is valid
-// during the call. The error is ErrDamaged or emit's.
-func (v *View) Gather(spans iter.Seq[Span], emit func(*Chunk) error) error {
-	to := newChunk(ChunkRows, v.set.dim)
-	buffer := make(record, to.recordBytes())
-	for span := range spans {
-		from, first := v.at(span.From)
-		n := int(span.To - span.From)
-		from.readAhead(first, first+n, n)
-		for row := span.From; row < span.To; row++ {
-			if !v.sees(row) {
-				continue
-			}
-			_, i := row.Split()
-			data := buffer.data()
-			if block := from.resident(); block != nil {
-				data = from.rowIn(block, i)
-			} else if !from.readRecord(i, buffer) {
-				return ErrDamaged
-			}
-			to.append(from.numbers[i], from.states[i].owner, data.copyTo)
-			if to.Len() < ChunkRows {
-				continue
-			}
-			if err := emit(to); err != nil {
-				return err
-			}
-			to.used.Store(0)
-		}
-	}
-	if to.Len() == 0 {
-		return nil
-	}
-	return emit(to.trimmed())
 }
 
 // Unwritten returns the full chunks that are not in the spill file yet.

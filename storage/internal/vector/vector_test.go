@@ -207,7 +207,7 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 //
 //test:long
 func TestSearchesEqualABruteForceScan(t *testing.T) {
-	const loaded, dim, commits, depth = parallelRows + 2000, 16, 30, 40
+	const loaded, dim, commits, depth = ParallelRows + 2000, 16, 30, 40
 	r := rand.New(rand.NewPCG(1, 1))
 	pool := clustered(r, loaded+3000, dim, 10, snippet.Cosine)
 	set := setOf(pool[:loaded])
@@ -288,7 +288,7 @@ func TestSearchesEqualABruteForceScan(t *testing.T) {
 
 // Whatever happens to a spill file, before or after it was mapped, a search neither crashes nor uses wrong rows.
 func TestADamagedSpillFileIsAnError(t *testing.T) {
-	vectors := clustered(rand.New(rand.NewPCG(1, 1)), parallelRows+ChunkRows, 64, 10, snippet.Cosine)
+	vectors := clustered(rand.New(rand.NewPCG(1, 1)), ParallelRows+ChunkRows, 64, 10, snippet.Cosine)
 	for name, damage := range map[string]func(f *File, size int64) error{
 		"cut in half":       func(f *File, size int64) error { return f.Truncate(size / 2) },
 		"cut within a page": func(f *File, size int64) error { return f.Truncate(size - 20) },

@@ -231,6 +231,9 @@ func (v *View) findAll(numbers []uint64, rows []Row) {
 	}
 }
 
+// RowsFrom returns an upper bound on the number of rows from a row on.
+func (v *View) RowsFrom(row Row) int { return max(int(v.end)-int(row), 0) }
+
 // Span is the consecutive rows [From, To) of one chunk.
 type Span struct{ From, To Row }
 

@@ -68,6 +68,8 @@ type Cache struct {
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
 	databaseScan searchqueue.Queue
 	training     chan struct{}
+	// scansDuringLoads is the queue of every Throttle.
+	scansDuringLoads searchqueue.Queue
 	// fileWork has a value if the files may lack something: see noteFileWork.
 	fileWork chan struct{}
 }
@@ -109,20 +111,21 @@ func (s *cachedSet) knows(index uint64) bool { return index >= max(s.loadedAt, s
 func New(db Database, o Options) *Cache {
 	o.ApproximateFrom = cmp.Or(o.ApproximateFrom, snippet.MinApproximateVectors)
 	c := &Cache{
-		db:            db,
-		opts:          o,
-		now:           time.Now,
-		residentShare: 1,
-		sets:          map[setKey]*cachedSet{},
-		loads:         map[setKey]*load{},
-		lru:           list.New(),
-		seen:          map[uint32]bool{},
-		retired:       map[uint32]bool{},
-		unstored:      map[uint32]*unstoredChanges{},
-		files:         map[string]int64{},
-		databaseScan:  searchqueue.DatabaseScans.New(o.NewQueue),
-		training:      make(chan struct{}, 1),
-		fileWork:      make(chan struct{}, 1),
+		db:               db,
+		opts:             o,
+		now:              time.Now,
+		residentShare:    1,
+		sets:             map[setKey]*cachedSet{},
+		loads:            map[setKey]*load{},
+		lru:              list.New(),
+		seen:             map[uint32]bool{},
+		retired:          map[uint32]bool{},
+		unstored:         map[uint32]*unstoredChanges{},
+		files:            map[string]int64{},
+		databaseScan:     searchqueue.DatabaseScans.New(o.NewQueue),
+		scansDuringLoads: searchqueue.ScansDuringLoads.New(o.NewQueue),
+		training:         make(chan struct{}, 1),
+		fileWork:         make(chan struct{}, 1),
 	}
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
@@ -304,6 +307,8 @@ type Request struct {
 	Index uint64
 	// Approximate asks for the approximate index. If there is none yet, it is built in the background.
 	Approximate bool
+	// Retried says that the search has already got ErrStale, which usually follows a wait for a load.
+	Retried bool
 }
 
 // Snapshot is the cached vectors that one view sees. Taking it costs the same however many there are.
@@ -311,6 +316,8 @@ type Snapshot struct {
 	Scopes []vector.Scope
 	// Owners are the owners by vector.Match.Owner.
 	Owners []snippet.Owner
+	// Throttle must admit the search before it scans. It is usually nil.
+	Throttle *Throttle
 }
 
 // Get returns the vectors of a request, or nil if the cache has no room for them. If it has to load them, it waits for
@@ -348,7 +355,9 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		if !whole.knows(r.Index) {
 			return nil, nil, ErrStale
 		}
-		return c.snapshotOf(whole, r), nil, nil
+		snapshot := c.snapshotOf(whole, r)
+		snapshot.Throttle = c.throttleFor(r, snapshot.Scopes)
+		return snapshot, nil, nil
 	}
 	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
@@ -367,6 +376,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		}
 	}
 	if r.Owners != nil && len(missing) == 0 {
+		snapshot.Throttle = c.throttleFor(r, snapshot.Scopes)
 		return snapshot, nil, nil
 	}
 	if c.ctx.Err() != nil {
@@ -390,10 +400,7 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 	scope := vector.Scope{View: set.View(r.Index)}
 	if r.Owners != nil {
 		scope.Spans, scope.Rows = set.spansOf(r.Owners)
-		// Searches that name owners gain from a rewrite. If the set is still waiting for its index, the build goes
-		// first: a rewrite cancels the build, so under steady writes the index might never be finished.
-		awaitsIndex := set.index == nil && set.stopIndexing != nil
-		if set.scattered(rowsPerExtraSpan) && !awaitsIndex {
+		if set.needsSorting(rowsPerExtraSpan) { // only searches that name owners gain from a rewrite
 			c.startRewrite(set)
 		}
 		return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}

@@ -10,9 +10,11 @@
 //	loadfile.go  loading a set with the help of its spill file
 //	fileindex.go finding the rows of that file
 //	loadowner.go lending that file to the loads of large owners
+//	throttle.go  leaving CPU time to the loads
 //	catchup.go   the commits that a load has missed
 //	spill.go     writing and removing the spill files
 //	rewrite.go   sorting a spill file by owner
+//	precopy.go   writing the sorted file while commits go on
 //	eviction.go  which vectors are resident
 //	codes.go     which collections have 4-bit codes
 //	index.go     keeping the approximate index up to date
@@ -94,7 +96,7 @@ type Options struct {
 	SpareBytes func() (int64, error)
 	// OutOfSpace reports whether a write of the database waits for disk space.
 	OutOfSpace func() bool
-	// NewQueue makes the queue of BeginDatabaseScan. With nil, that is a searchqueue.FIFO.
+	// NewQueue makes the queues of BeginDatabaseScan and Snapshot.Throttle. With nil, each is a searchqueue.FIFO.
 	NewQueue func(permits, reserve int) searchqueue.Queue
 	Log      *slog.Logger
 	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means

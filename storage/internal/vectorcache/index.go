@@ -29,6 +29,8 @@ type indexState struct {
 	indexStored  bool
 	// stopIndexing ends the running build or extension; nil: there is none.
 	stopIndexing context.CancelFunc
+	// extending is closed when the running extension has ended; nil: there is none.
+	extending chan struct{}
 	// retryIndexAt is when a build may begin again, after one has failed.
 	retryIndexAt time.Time
 	// warnedOfLimit: the log has said that the index doesn't fit.
@@ -59,6 +61,9 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 		return false
 	}
 	if c.sets[set.setKey] != set || c.ctx.Err() != nil { // the set was evicted, or the cache is closed
+		return false
+	}
+	if load := c.loads[set.setKey]; load != nil && load.indexFrozen {
 		return false
 	}
 	return !set.file.damaged() && !c.now().Before(set.retryIndexAt)
@@ -234,7 +239,11 @@ func (c *Cache) startIndexing(
 	set *cachedSet, reserved int64, trainedAfter int, build func(context.Context) (*vector.Index, error),
 ) {
 	ctx, stop := context.WithCancel(c.ctx)
+	isExtension := reserved == 0 // only an extension reserves nothing
 	set.stopIndexing = stop
+	if isExtension {
+		set.extending = make(chan struct{})
+	}
 	c.addUsed(reserved)
 	c.background.Go(func() {
 		defer stop()
@@ -243,6 +252,10 @@ func (c *Cache) startIndexing(
 		defer c.mu.Unlock()
 		c.used -= reserved
 		set.stopIndexing = nil
+		if isExtension {
+			close(set.extending)
+			set.extending = nil
+		}
 		if c.sets[set.setKey] != set {
 			return // the set was evicted or replaced meanwhile
 		}
@@ -253,8 +266,7 @@ func (c *Cache) startIndexing(
 		set.index = index // nil after an error
 		set.trainedAfter = trainedAfter
 		c.noteFileWork()
-		// An extension, which alone reserves nothing, keeps the centroids that the index file has.
-		isExtension := reserved == 0
+		// An extension keeps the centroids that the index file has.
 		set.indexStored = set.indexStored && isExtension
 		c.account(set)
 		c.shrink()

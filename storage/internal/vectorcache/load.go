@@ -35,12 +35,18 @@ type load struct {
 	spilled  bool
 	slow     chan struct{}
 	markSlow func()
+	// urgent ends when no search waits for the load any more, because the load is done or slow.
+	urgent     context.Context
+	endUrgency context.CancelFunc
 	// writtenBytes is how much the load has appended to the spill file.
 	writtenBytes int64
 	// copying is set while a rewrite is in its first step (rewrite.go). inherited is the index state that the rewritten
 	// set takes over from the old set.
 	copying   bool
 	inherited indexState
+	// indexFrozen is set from the last round of a rewrite's copy on. No work on the old set's index starts any more,
+	// because that index is about to move to the new set.
+	indexFrozen bool
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
 	replacedBytes int64
 	// lender offers the spill file of a whole collection to the loads of its owners.
@@ -66,7 +72,11 @@ func newLoad(bytes int64, spilled bool) *load {
 	l := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
 	l.lender = newLender()
 	l.parallel = bytes >= splitBytes
-	l.markSlow = sync.OnceFunc(func() { close(l.slow) })
+	l.urgent, l.endUrgency = context.WithCancel(context.Background())
+	l.markSlow = sync.OnceFunc(func() {
+		close(l.slow)
+		l.endUrgency()
+	})
 	return l
 }
 
@@ -104,6 +114,7 @@ func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
 			c.install(key, load, read, at)
 		}
 		close(load.done)
+		load.endUrgency()
 		switch old := c.sets[key]; {
 		case old == nil:
 		case load.copying || load.purged:
@@ -143,6 +154,10 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.account(set)
 	set.Spill(c.used - c.opts.LimitBytes)
 	c.account(set)
+	if c.used > c.opts.LimitBytes { // searches need the set more than its inherited index
+		set.index = nil
+		c.account(set)
+	}
 	if c.used > c.opts.LimitBytes { // the set is larger than estimated; don't evict other sets for it
 		c.remove(set)
 		return

@@ -1,10 +1,8 @@
 package vectorcache
 
 import (
-	"cmp"
 	"errors"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -42,8 +40,13 @@ func (c *Cache) rewritePath(coll uint32) string {
 	return strings.TrimSuffix(c.spillPath(coll), fileSuffix) + ".new" + fileSuffix
 }
 
-// scattered reports whether the owners' spilled rows have an extra span for every rowsPerSpan rows.
-func (s *cachedSet) scattered(rowsPerSpan int) bool {
+// needsSorting reports whether a rewrite should start because the owners' spilled rows have an extra span for every
+// rowsPerSpan rows.
+func (s *cachedSet) needsSorting(rowsPerSpan int) bool {
+	// A rewrite would cancel the build of an index, so under steady writes the index might never be finished.
+	if building := s.stopIndexing != nil && s.extending == nil; building {
+		return false
+	}
 	if s.SpilledChunks() == 0 || s.pagingIn != nil {
 		return false
 	}
@@ -51,12 +54,11 @@ func (s *cachedSet) scattered(rowsPerSpan int) bool {
 }
 
 // rewriteScattered starts one rewrite that no search has asked for. To leave the disk to more urgent work, it does
-// nothing while any collection is being loaded or rewritten. A set that is searched approximately is left alone,
-// because a rewrite interrupts the use of its index.
+// nothing while any collection is being loaded or rewritten.
 func (c *Cache) rewriteScattered() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.warming > 0 { // it isn't known yet which sets want an index
+	if c.warming > 0 { // the remaining loads and the builds of indexes go first
 		return
 	}
 	for key := range c.loads {
@@ -65,7 +67,7 @@ func (c *Cache) rewriteScattered() {
 		}
 	}
 	for key, set := range c.sets {
-		if key.all && !set.indexWanted && set.scattered(unsearchedRowsPerExtraSpan) && c.startRewrite(set) {
+		if key.all && set.needsSorting(unsearchedRowsPerExtraSpan) && c.startRewrite(set) {
 			return
 		}
 	}
@@ -88,19 +90,18 @@ type rewritten struct {
 	file      spillFile
 	dimension int
 	rows      int
+	// deleted has the rows of the file whose vectors were deleted during the copy, in ascending order.
+	deleted []vector.Row
+	// owners are the old set's owners by number.
+	owners []snippet.Owner
 	// runs has the owners of the file's rows, run-length encoded in file order.
 	runs []ownerRun
 	// at is the log index whose state the file reflects.
 	at uint64
-	// flatCodes is an index of the kind FlatOnly with a code for each of the rows, or nil.
-	flatCodes *vector.Index
+	// index is the old set's approximate index, moved to the rows of the new file, or nil.
+	index *vector.Index
 	// lend says that owners may borrow the new file until the new set is installed.
 	lend bool
-}
-
-type ownerRun struct {
-	owner snippet.Owner
-	rows  int
 }
 
 // rewrite runs the three steps of a rewrite. It returns the new set, and the log index whose state that set reflects.
@@ -115,104 +116,14 @@ func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
 		c.giveUpRewrite(key, &r, err)
 		return nil, 0, err
 	}
-	c.opts.Log.Info("sorted the vectors on disk by owner", "vectors", r.rows, "bytes", r.file.end,
+	c.opts.Log.Info("sorted the vectors on disk by owner", "vectors", r.rows-len(r.deleted), "bytes", r.file.end,
 		"took", time.Since(began).Round(time.Millisecond))
 	set, err := openRewritten(&r, load.lender)
 	if err != nil {
 		return nil, 0, errStartOver
 	}
-	if r.flatCodes != nil {
-		load.inherited.index = r.flatCodes.MovedTo(set.Set)
-	}
+	load.inherited.index = r.index
 	return set, r.at, nil
-}
-
-// copyByOwner writes the newest state of the cached set to a new file, one owner after the other.
-func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) error {
-	c.mu.Lock()
-	old := c.sets[key]
-	if old == nil {
-		c.mu.Unlock()
-		return errEvicted
-	}
-	view := old.newest()
-	names := old.owners
-	owners := make([]ownerRows, 0, len(old.of))
-	for _, rows := range old.of {
-		owners = append(owners, *rows) // a copy, because commits change it
-	}
-	r.at = max(old.loadedAt, old.changedAt)
-	r.dimension = old.dimension
-	r.rows = old.vectors()
-	c.mu.Unlock()
-
-	// The owners keep their order, so the next rewrite reads most of this file sequentially.
-	slices.SortFunc(owners, func(a, b ownerRows) int { return cmp.Compare(a.number, b.number) })
-	if err := c.mayCopy(key, load, r); err != nil {
-		return err
-	}
-	if err := r.file.create(c.rewritePath(key.coll), r.dimension); err != nil {
-		return err
-	}
-	lastWrite := time.Now()
-	err := view.Gather(spansInOrder(owners), func(chunk *vector.Chunk) (err error) {
-		if err := c.mayCopy(key, load, r); err != nil {
-			return err
-		}
-		r.addRuns(chunk, names)
-		before := r.file.end
-		if r.file.end, err = chunk.Write(r.file.File, before); err != nil {
-			return err
-		}
-		err = c.pause(writeTime(r.file.end-before) - time.Since(lastWrite))
-		lastWrite = time.Now()
-		return err
-	})
-	if err != nil {
-		return err
-	}
-
-	// There is no memory for a second copy of flat codes, so the new set takes over those of the old one.
-	c.mu.Lock()
-	index := old.index
-	load.inherited = indexState{indexWanted: old.indexWanted, trainedAfter: old.trainedAfter}
-	c.mu.Unlock()
-	if index != nil && index.Kind() == vector.FlatOnly {
-		r.flatCodes, err = index.FlatCodesOf(c.ctx, view)
-	}
-	return err
-}
-
-// addRuns records the owners of a chunk's rows. names are the owners by number.
-func (r *rewritten) addRuns(chunk *vector.Chunk, names []snippet.Owner) {
-	for i := range chunk.Len() {
-		number, _ := chunk.Owner(i)
-		if len(r.runs) == 0 || r.runs[len(r.runs)-1].owner != names[number] {
-			r.runs = append(r.runs, ownerRun{owner: names[number]})
-		}
-		r.runs[len(r.runs)-1].rows++
-	}
-}
-
-// mayCopy returns nil if a rewrite may continue, and otherwise the reason why it must stop. The disk must have room for
-// the rest of the new file. Enough spare space must also remain that diskHasRoom doesn't delete the spill files, either
-// before or after switchFiles.
-func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
-	c.fileMu.Lock()
-	defer c.fileMu.Unlock()
-	spare, err := c.opts.SpareBytes()
-	if err != nil {
-		return err
-	}
-	size := int64(r.rows) * vector.FileBytesPerVector(r.dimension)
-	left := size - r.file.end
-	growth := max(size-c.files[c.spillPath(key.coll)], 0) // after a purge, c.files lacks the old file
-	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+growth+writeBytes {
-		return errNoRoom
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.stillWanted(key, load)
 }
 
 // stillWanted returns nil if a rewrite is still useful, and otherwise the reason why it isn't. The caller holds
@@ -250,7 +161,7 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	load.copying = false
 	load.replacedBytes = old.file.end
 	load.searched = old.searched
-	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(len(r.runs))*bytesPerOwner
+	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(min(len(r.runs), len(r.owners)))*bytesPerOwner
 	c.spillDownTo(c.loadLimit()-load.bytes, c.now())
 	// If both sets don't fit into memory, the old set is removed now. Until the new set is installed, searches of the
 	// whole collection wait, and most searched owners get sets of their own (chooseLoads).
@@ -258,8 +169,8 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 		c.remove(old)
 		// Lending needs a fileIndex, which is worth its memory only if the set was searched lately.
 		r.lend = old.searched.After(c.now().Add(-minResidency))
-		if r.flatCodes != nil {
-			load.bytes += r.flatCodes.Bytes()
+		if r.index != nil {
+			load.bytes += r.index.Bytes()
 		}
 	}
 	if !r.lend {
@@ -303,12 +214,17 @@ func openRewritten(r *rewritten, to *lender) (*ownedSet, error) {
 	}
 	// All chunks but the last have vector.ChunkRows rows, so the rows are numbered without gaps.
 	var row vector.Row
+	deleted := r.deleted
 	for _, run := range r.runs {
 		rows := set.rowsOf(run.owner)
 		for range run.rows {
-			chunk, i := row.Split()
-			set.Chunks()[chunk].Claim(i, rows.number)
-			set.addRow(rows, row)
+			if len(deleted) > 0 && deleted[0] == row {
+				deleted = deleted[1:] // no view sees an unclaimed row
+			} else {
+				chunk, i := row.Split()
+				set.Chunks()[chunk].Claim(i, rows.number)
+			}
+			set.addRow(rows, row) // also if it is deleted, because a gap would count as an extra span
 			row++
 		}
 	}

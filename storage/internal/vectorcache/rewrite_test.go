@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -116,13 +117,9 @@ func TestAnImportIsSortedBeforeItsFirstSearch(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	old := db.awaitLoads(c)
 	old.indexWanted = true
-	if db.rewriteScattered(); db.awaitLoads(c) != old {
-		t.Fatal("a set that is searched approximately was rewritten")
-	}
-	old.indexWanted = false
 	db.warming = 1
 	if db.rewriteScattered(); db.awaitLoads(c) != old {
-		t.Fatal("a set was rewritten before it was known whether it wants an index")
+		t.Fatal("a set was rewritten before the start had loaded all collections")
 	}
 	db.warm()
 	eventually(t, "a rewrite", func() bool { return db.awaitLoads(c) != old })
@@ -308,28 +305,71 @@ func TestOnlyOwnersOfALargeShareWaitForTheLoadOfTheirCollection(t *testing.T) {
 	}
 }
 
-// holdRewrite starts a rewrite on a disk with the given spare space, and pauses it before it copies the first row.
-func (db *memoryDB) holdRewrite(c *snippet.Collection, spare int64) (resume func()) {
+// holdRewrite starts a rewrite, and pauses it in the first round of its copy.
+func (db *memoryDB) holdRewrite(c *snippet.Collection) (resume func()) {
 	held, resume := db.holdFileWrites()
 	wait := db.opts.SpareBytes
+	var checks atomic.Int32
 	db.opts.SpareBytes = func() (int64, error) {
-		_, err := wait()
-		return spare, err
+		if checks.Add(1) == 1 { // this check precedes the first round
+			return 1 << 40, nil
+		}
+		return wait()
 	}
 	db.spans(c)
 	<-held
 	return resume
 }
 
+// switchHook is a log destination that calls a function when a rewrite has switched the files.
+type switchHook func()
+
+func (hook switchHook) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte("sorted the vectors")) {
+		hook()
+	}
+	return len(line), nil
+}
+
+// afterSwitch has the next rewrite call a function before it makes its new set.
+func (db *memoryDB) afterSwitch(fn func()) {
+	db.opts.Log = slog.New(slog.NewTextHandler(switchHook(sync.OnceFunc(fn)), nil))
+}
+
 // rewriteAndCatchUp runs a rewrite that has to append missed vectors to its new file, and returns the cached set.
 func (db *memoryDB) rewriteAndCatchUp(c *snippet.Collection, spare int64) *cachedSet {
-	resume := db.holdRewrite(c, spare)
-	db.embedMore(c, minWriteRows, scatteredOwners)
-	db.mu.Lock()
-	db.loads[setKey{coll: c.ID, all: true}].missed.keysOnly = true
-	db.mu.Unlock()
-	resume()
+	db.opts.SpareBytes = func() (int64, error) { return spare, nil }
+	db.afterSwitch(func() {
+		db.embedMore(c, minWriteRows, scatteredOwners)
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		db.loads[setKey{coll: c.ID, all: true}].missed.keysOnly = true
+	})
+	db.spans(c)
 	return db.awaitLoads(c)
+}
+
+// Searches may have to wait from the switch of the files until the new set has caught up.
+func TestWritesDuringTheCopyAreSortedIntoTheFileBeforeTheSwitch(t *testing.T) {
+	db, c := newScattered(t, 256, 150)
+	missed := -1
+	db.afterSwitch(func() {
+		db.mu.Lock()
+		defer db.mu.Unlock()
+		missed = len(db.loads[setKey{coll: c.ID, all: true}].missed.list)
+	})
+	resume := db.holdRewrite(c)
+	db.embedMore(c, lastRoundRows, scatteredOwners+5)
+	db.churn(c, 500, scatteredRows)
+	resume()
+	db.awaitLoads(c)
+	if missed != 0 || db.spans(c) > 4 || !db.check(c) || !db.check(c, owner(3), owner(scatteredOwners)) {
+		t.Errorf("%d changes were missed, and an owner's rows are in %d places", missed, db.spans(c))
+	}
+	db.restart()
+	if db.warm(); !db.check(c) || db.Stats().FromDatabase > 0 {
+		t.Errorf("after a restart: %+v", db.Stats())
+	}
 }
 
 //test:long
@@ -386,6 +426,7 @@ func TestARewriteDoesNotCancelTheBuildOfAnIndex(t *testing.T) {
 	old := db.awaitLoads(c)
 	db.training <- struct{}{}
 	db.snapshot(c)
+	db.rewriteScattered()
 	if db.spans(c); db.awaitLoads(c) != old {
 		t.Error("the set was replaced during the build")
 	}
@@ -404,7 +445,7 @@ func TestVectorsWrittenDuringARewriteGetOneFlatCode(t *testing.T) {
 	db.snapshot(c)
 	db.settledIndex(c)
 	for range 2 { // the second rewrite must keep the codes that the first has moved
-		resume := db.holdRewrite(c, 1<<40)
+		resume := db.holdRewrite(c)
 		db.embedMore(c, vector.ChunkRows, scatteredOwners)
 		var before *vector.Index
 		eventually(t, "the extension of the old index", func() bool {
@@ -419,8 +460,11 @@ func TestVectorsWrittenDuringARewriteGetOneFlatCode(t *testing.T) {
 		if after, _ := db.settledIndex(c); after.Kind() != vector.FlatOnly || after.Bytes() != before.Bytes() {
 			t.Fatalf("the index of the kind %v has %d bytes, and had %d", after.Kind(), after.Bytes(), before.Bytes())
 		}
+		db.SetLimit(scatteredRows*200, 0)
+		db.embedMore(c, 2*vector.ChunkRows, scatteredOwners) // this scatters the rows again
+		db.settledIndex(c)
 		db.writeAll()
-		db.SetLimit(scatteredRows*160, 0)
+		db.SetLimit(scatteredRows*200, 0)
 	}
 }
 
@@ -438,7 +482,7 @@ func TestAStartBuildsTheIndexOfSpilledVectors(t *testing.T) {
 
 func TestAStartDoesNotWaitForARewrite(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
-	db.holdRewrite(c, 1<<40)
+	db.holdRewrite(c)
 	warmed := make(chan struct{})
 	db.background.Go(func() {
 		db.warmOne(c)

@@ -65,7 +65,7 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 }
 
 // countWarmed records that Warm has finished with one more collection. After the last collection it starts the indexes,
-// under the same lock, so that rewriteScattered knows which sets want an index.
+// under the same lock, so that rewriteScattered finds their builds running.
 func (c *Cache) countWarmed(colls []snippet.Collection) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
