@@ -35,8 +35,8 @@ func (m *rowMap) handleOf(row Row) handle { return handle(len(m.moved)) + handle
 func (x *Index) Encoded() int { return x.encoded }
 
 // Move returns the index for a set that consists of a Copier's chunks. x must not be newer than the Copier's last
-// round. Searches may go on using x. Move counts as the one extension of x, unless the result is discarded. The error
-// is ErrDamaged or ctx's.
+// round. Searches may go on using x. Both indexes append to the same lists, so x must not be extended while the result
+// is in use. The error is ErrDamaged or ctx's.
 func (x *Index) Move(ctx context.Context, copier *Copier) (*Index, error) {
 	next, err := x.Extend(ctx, copier.lastView())
 	if err != nil {

@@ -62,6 +62,12 @@ func (c *Cache) shrink() {
 		return
 	}
 	c.spillDownTo(c.opts.LimitBytes, c.now())
+	for key, load := range c.loads {
+		// Dropping an index that a rewrite shares would free nothing.
+		if old := c.sets[key]; old != nil && load.sharedBytes > 0 && c.used > c.opts.LimitBytes {
+			c.removeReplacedSet(old, load)
+		}
+	}
 	for e := c.lru.Back(); e != nil && c.used > c.opts.LimitBytes; e = e.Prev() {
 		set := e.Value.(*cachedSet)
 		set.index = nil

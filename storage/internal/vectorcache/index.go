@@ -116,6 +116,9 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	if index != nil && index.Kind() == vector.FlatOnly && kind != vector.FlatOnly { // the lists may fit by now
 		outdated = true
 	}
+	if load := c.loads[set.setKey]; index != nil && load != nil && load.copying {
+		outdated = false // the rewrite would cancel a new build, which would hold up the extensions until then
+	}
 	flatBytes := vector.IndexBytes(vectors, set.dimension, vector.FlatOnly)
 	switch {
 	case outdated && vectors < c.opts.ApproximateFrom: // too few vectors for an index to pay off

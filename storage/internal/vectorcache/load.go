@@ -47,6 +47,8 @@ type load struct {
 	// indexFrozen is set from the last round of a rewrite's copy on. No work on the old set's index starts any more,
 	// because that index is about to move to the new set.
 	indexFrozen bool
+	// sharedBytes is the memory that the moved index shares with the old set's index. The old set accounts for it.
+	sharedBytes int64
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
 	replacedBytes int64
 	// lender offers the spill file of a whole collection to the loads of its owners.
@@ -154,6 +156,9 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.account(set)
 	set.Spill(c.used - c.opts.LimitBytes)
 	c.account(set)
+	if set.index != nil { // an inherited index is worth more than the resident rows of other sets
+		c.spillDownTo(c.opts.LimitBytes, c.now())
+	}
 	if c.used > c.opts.LimitBytes { // searches need the set more than its inherited index
 		set.index = nil
 		c.account(set)

@@ -39,7 +39,8 @@ func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) (err error) {
 	}
 
 	copier := vector.NewCopier(r.dimension, c.chunkWriter(key, load, r))
-	for round := 1; !load.indexFrozen; round++ {
+	isLast := false
+	for round := 1; !isLast; round++ {
 		c.mu.Lock()
 		view := old.newest()
 		owners := old.ownersWithRowsFrom(copier.Next())
@@ -48,7 +49,7 @@ func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) (err error) {
 		r.at = max(old.loadedAt, old.changedAt)
 		r.rows = copier.Len() + rows  // an upper bound for mayCopy
 		load.missed = missedChanges{} // the view has all commits so far
-		isLast := round > 1 && rows <= lastRoundRows || round == maxCopyRounds
+		isLast = round > 1 && rows <= lastRoundRows || round == maxCopyRounds
 		load.indexFrozen = isLast
 		c.mu.Unlock()
 
@@ -108,7 +109,12 @@ func (c *Cache) moveIndex(old *cachedSet, load *load, copier *vector.Copier) (*v
 
 	c.mu.Lock()
 	index := old.movableIndex()
-	load.inherited = indexState{indexWanted: old.indexWanted, trainedAfter: old.trainedAfter}
+	load.inherited = indexState{
+		indexWanted:   old.indexWanted,
+		trainedAfter:  old.trainedAfter,
+		indexStored:   old.indexStored,
+		warnedOfLimit: old.warnedOfLimit,
+	}
 	c.mu.Unlock()
 	if index == nil {
 		return nil, nil

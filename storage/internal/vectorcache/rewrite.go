@@ -14,7 +14,7 @@ import (
 // search of that owner needs one disk read for each document. A rewrite clusters the file by owner, and leaves out the
 // deleted rows. It is a load whose source is the cached set, and has three steps:
 //
-//  1. copyByOwner writes a new file. That may take minutes, and needs no memory for each row. The old set goes on
+//  1. copyByOwner writes a new file. That may take minutes, and needs little memory. The old set goes on
 //     serving searches and taking commits.
 //  2. switchFiles puts the new file in the place of the old one, and reserves the memory for the new set.
 //  3. openRewritten makes the new set from the headers of the file's chunks, which takes seconds. The load then catches
@@ -162,22 +162,29 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	load.replacedBytes = old.file.end
 	load.searched = old.searched
 	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(min(len(r.runs), len(r.owners)))*bytesPerOwner
-	c.spillDownTo(c.loadLimit()-load.bytes, c.now())
-	// If both sets don't fit into memory, the old set is removed now. Until the new set is installed, searches of the
-	// whole collection wait, and most searched owners get sets of their own (chooseLoads).
-	if c.used+load.bytes > c.opts.LimitBytes {
-		c.remove(old)
+	if r.index != nil {
+		load.sharedBytes = min(r.index.Bytes(), old.indexBytes())
+		load.bytes += r.index.Bytes() - load.sharedBytes
+	}
+	c.addUsed(load.bytes)
+	c.spillDownTo(c.loadLimit(), c.now())
+	if c.used > c.opts.LimitBytes {
+		c.removeReplacedSet(old, load)
 		// Lending needs a fileIndex, which is worth its memory only if the set was searched lately.
 		r.lend = old.searched.After(c.now().Add(-minResidency))
-		if r.index != nil {
-			load.bytes += r.index.Bytes()
-		}
 	}
 	if !r.lend {
 		load.lender.offer(nil)
 	}
-	c.addUsed(load.bytes)
 	return nil
+}
+
+// removeReplacedSet removes the old set of a rewrite early, because both sets don't fit into memory. Until the new set
+// is installed, searches of the whole collection wait, and most searched owners get sets of their own (chooseLoads).
+func (c *Cache) removeReplacedSet(old *cachedSet, load *load) {
+	c.remove(old)
+	c.addUsed(load.sharedBytes) // the moved index stays in memory
+	load.bytes += load.sharedBytes
 }
 
 // giveUpRewrite removes the new file of a rewrite that has ended with an error.

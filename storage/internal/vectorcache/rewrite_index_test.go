@@ -104,18 +104,25 @@ func TestListsAreEncodedAgainAfterAPurgeOrManyDeletions(t *testing.T) {
 }
 
 //test:long
-func TestAnInheritedIndexGivesWayToItsSet(t *testing.T) {
-	db, c := newScatteredWithLists(t)
-	key := setKey{coll: c.ID, all: true}
-	whole := newLoad(0, true)
-	set, at, err := db.rewrite(key, whole)
-	must(t, err)
-	db.setLimit(scatteredRows * 80)
-	db.mu.Lock()
-	defer db.mu.Unlock()
-	db.used -= whole.bytes
-	if db.install(key, whole, set, at); db.sets[key] == nil {
-		t.Error("the set was evicted with its index")
+func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
+	for bytesPerVector, keepsIndex := range map[int64]bool{80: false, 300: true} {
+		db, c := newScatteredWithLists(t)
+		key := setKey{coll: c.ID, all: true}
+		whole := newLoad(0, true)
+		read, at, err := db.rewrite(key, whole)
+		must(t, err)
+		db.SetLimit(1<<30, 0)
+		db.embed("other", 4*vector.ChunkRows-8, 1, 384)
+		db.writeAll()
+
+		db.mu.Lock()
+		db.opts.LimitBytes = scatteredRows * bytesPerVector
+		db.used -= whole.bytes
+		db.install(key, whole, read, at)
+		if set := db.sets[key]; set == nil || (set.index != nil) != keepsIndex {
+			t.Errorf("with %d bytes for each vector, the set is %+v", bytesPerVector, set)
+		}
+		db.mu.Unlock()
 	}
 }
 
@@ -148,4 +155,43 @@ func TestOnlyOneSetAppendsToMovedLists(t *testing.T) {
 			t.Error("there was no rewrite")
 		}
 	})
+}
+
+//test:long
+func TestAMovingIndexStaysAccountedForWhenMemoryGetsShort(t *testing.T) {
+	db, c := newScatteredWithLists(t)
+	index, _ := db.settledIndex(c)
+	db.training <- struct{}{}
+	db.afterSwitch(func() {
+		db.setLimit(int64(db.Stats().Bytes) - 1)
+		if used := int64(db.Stats().Bytes); used < index.Bytes() {
+			t.Errorf("the cache counts %d bytes, but its index has %d", used, index.Bytes())
+		}
+	})
+	db.spans(c)
+	db.awaitLoads(c)
+	s, view := db.snapshot(c)
+	checkApproximate(t, s, view, c)
+	if held, _ := db.held(c); held != int64(db.Stats().Bytes) {
+		t.Errorf("the only set has %d bytes: %+v", held, db.Stats())
+	}
+}
+
+//test:long
+func TestAnIndexIsNotBuiltAgainDuringARewrite(t *testing.T) {
+	db, c := newScattered(t, 384, 107)
+	db.opts.ApproximateFrom = 1000
+	c.Approximate = true
+	db.snapshot(c)
+	db.settledIndex(c)
+	old := db.awaitLoads(c)
+	db.holdRewrite(c)
+	db.training <- struct{}{}
+	db.setLimit(1 << 30) // now there is room for lists
+	db.snapshot(c)
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	if old.stopIndexing != nil {
+		t.Error("a build has begun, which the rewrite will cancel")
+	}
 }

@@ -502,3 +502,23 @@ func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
 		t.Error("an owner waits for a load that has no spill file")
 	}
 }
+
+//test:long
+func TestACopyEndsEvenIfItsRoundsDoNotGetShorter(t *testing.T) {
+	db, c := newScattered(t, 8, 1000)
+	db.SetLimit(1<<30, 0)
+	old := db.awaitLoads(c)
+	db.opts.SpareBytes = func() (int64, error) { // the copy asks before each chunk
+		db.mu.Lock()
+		roundBegins := len(db.loads[old.setKey].missed.list) == 0
+		db.mu.Unlock()
+		if roundBegins {
+			db.embedMore(c, 2*lastRoundRows, scatteredOwners)
+		}
+		return 1 << 40, nil
+	}
+	db.rewriteScattered()
+	if db.awaitLoads(c) == old || !db.check(c) {
+		t.Error("the rewrite has failed")
+	}
+}

@@ -18,7 +18,7 @@ type Throttle struct {
 	until context.Context
 }
 
-// Wait waits until a search among some owners may run. The caller calls end afterwards. The error is ctx's.
+// Wait waits until a search among some owners may run. The caller calls end afterwards.
 func (t *Throttle) Wait(ctx context.Context, owners []snippet.Owner) (end func(), err error) {
 	if t == nil {
 		return func() {}, nil
@@ -30,8 +30,11 @@ func (t *Throttle) Wait(ctx context.Context, owners []snippet.Owner) (end func()
 	stop := context.AfterFunc(t.until, cancel)
 	defer stop()
 	holder, err := t.queue.Acquire(waiting, owners)
-	if err != nil {
+	if err != nil && waiting.Err() != nil {
 		return func() {}, ctx.Err()
+	}
+	if err != nil {
+		return nil, err
 	}
 	return func() { t.queue.Release(holder) }, nil
 }
