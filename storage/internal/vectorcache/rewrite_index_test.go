@@ -111,7 +111,8 @@ func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
 		whole := newLoad(0, true)
 		read, at, err := db.rewrite(key, whole)
 		must(t, err)
-		db.SetLimit(1<<30, 0)
+		db.setLimit(1 << 30)
+		db.residentShare = 1
 		db.embed("other", 4*vector.ChunkRows-8, 1, 384)
 		db.writeAll()
 
