@@ -290,6 +290,11 @@ func (c *Cache) remove(set *cachedSet) {
 	c.dropCodes(set, set.CodeBytes())
 	c.used -= set.bytes
 	set.bytes = 0
+	if load := c.loads[set.setKey]; load != nil { // an index that a rewrite has moved stays in memory
+		c.addUsed(load.sharedBytes)
+		load.bytes += load.sharedBytes
+		load.sharedBytes = 0
+	}
 	c.lru.Remove(set.element)
 	delete(c.sets, set.setKey)
 }

@@ -11,7 +11,8 @@ import (
 // This file decides which vectors are resident in memory. Memory is freed in the order of least harm: first by dropping
 // codes (codes.go), then by spilling rows that are also in a spill file, where searches still find them, then by
 // dropping approximate indexes, and last by evicting whole sets. Within each step, the least recently searched set goes
-// first. The callers of the unexported methods hold Cache.mu.
+// first. As an exception, the old set of a rewrite goes before any index once its own index has moved. The callers of
+// the unexported methods hold Cache.mu.
 
 // minResidency is how long after a search a set doesn't give way to the loads of others. Otherwise two collections that
 // don't both fit would evict each other at each search.
@@ -63,9 +64,9 @@ func (c *Cache) shrink() {
 	}
 	c.spillDownTo(c.opts.LimitBytes, c.now())
 	for key, load := range c.loads {
-		// Dropping an index that a rewrite shares would free nothing.
+		// Dropping an index that a rewrite shares would free nothing, so the old set goes instead.
 		if old := c.sets[key]; old != nil && load.sharedBytes > 0 && c.used > c.opts.LimitBytes {
-			c.removeReplacedSet(old, load)
+			c.remove(old)
 		}
 	}
 	for e := c.lru.Back(); e != nil && c.used > c.opts.LimitBytes; e = e.Prev() {

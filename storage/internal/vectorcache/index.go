@@ -117,7 +117,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 		outdated = true
 	}
 	if load := c.loads[set.setKey]; index != nil && load != nil && load.copying {
-		outdated = false // the rewrite would cancel a new build, which would hold up the extensions until then
+		outdated = false // a new build would block extensions, and the rewrite would cancel it anyway
 	}
 	flatBytes := vector.IndexBytes(vectors, set.dimension, vector.FlatOnly)
 	switch {

@@ -47,7 +47,8 @@ type load struct {
 	// indexFrozen is set from the last round of a rewrite's copy on. No work on the old set's index starts any more,
 	// because that index is about to move to the new set.
 	indexFrozen bool
-	// sharedBytes is the memory that the moved index shares with the old set's index. The old set accounts for it.
+	// sharedBytes is about the memory that the moved index shares with the old set's index. The old set accounts for
+	// that memory, and Cache.remove hands it over to the load.
 	sharedBytes int64
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
 	replacedBytes int64
@@ -210,6 +211,7 @@ func (c *Cache) read(ctx context.Context, key setKey, load *load) (*ownedSet, ui
 		}
 		load.missed = missedChanges{} // the source will have all commits so far
 		load.inherited.index = nil
+		load.sharedBytes = 0
 		c.mu.Unlock()
 		set, at, err := source()
 		if err == nil {

@@ -168,23 +168,18 @@ func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
 	}
 	c.addUsed(load.bytes)
 	c.spillDownTo(c.loadLimit(), c.now())
+	// Owners need the new file if the old set has to go, now or after a few more commits (shrink). Lending takes a
+	// fileIndex, which is worth its memory only if the set was searched lately.
+	r.lend = c.used > c.loadLimit() && old.searched.After(c.now().Add(-minResidency))
+	// If both sets don't fit into memory, the old set is removed now. Until the new set is installed, searches of the
+	// whole collection wait, and most searched owners get sets of their own (chooseLoads).
 	if c.used > c.opts.LimitBytes {
-		c.removeReplacedSet(old, load)
-		// Lending needs a fileIndex, which is worth its memory only if the set was searched lately.
-		r.lend = old.searched.After(c.now().Add(-minResidency))
+		c.remove(old)
 	}
 	if !r.lend {
 		load.lender.offer(nil)
 	}
 	return nil
-}
-
-// removeReplacedSet removes the old set of a rewrite early, because both sets don't fit into memory. Until the new set
-// is installed, searches of the whole collection wait, and most searched owners get sets of their own (chooseLoads).
-func (c *Cache) removeReplacedSet(old *cachedSet, load *load) {
-	c.remove(old)
-	c.addUsed(load.sharedBytes) // the moved index stays in memory
-	load.bytes += load.sharedBytes
 }
 
 // giveUpRewrite removes the new file of a rewrite that has ended with an error.

@@ -160,21 +160,32 @@ func TestOnlyOneSetAppendsToMovedLists(t *testing.T) {
 
 //test:long
 func TestAMovingIndexStaysAccountedForWhenMemoryGetsShort(t *testing.T) {
-	db, c := newScatteredWithLists(t)
-	index, _ := db.settledIndex(c)
-	db.training <- struct{}{}
-	db.afterSwitch(func() {
-		db.setLimit(int64(db.Stats().Bytes) - 1)
-		if used := int64(db.Stats().Bytes); used < index.Bytes() {
-			t.Errorf("the cache counts %d bytes, but its index has %d", used, index.Bytes())
+	for name, free := range map[string]func(db *memoryDB){
+		"a lower limit": func(db *memoryDB) {
+			db.opts.LimitBytes = db.used - 1
+			db.shrink()
+		},
+		"an eviction": func(db *memoryDB) { db.evictDownTo(0, db.now()) },
+	} {
+		db, c := newScatteredWithLists(t)
+		index, _ := db.settledIndex(c)
+		db.training <- struct{}{}
+		var used int64
+		db.afterSwitch(func() {
+			db.mu.Lock()
+			defer db.mu.Unlock()
+			free(db)
+			used = db.used
+		})
+		db.spans(c)
+		if db.awaitLoads(c); used < index.Bytes() {
+			t.Errorf("after %s, the cache counts %d bytes, but its index has %d", name, used, index.Bytes())
 		}
-	})
-	db.spans(c)
-	db.awaitLoads(c)
-	s, view := db.snapshot(c)
-	checkApproximate(t, s, view, c)
-	if held, _ := db.held(c); held != int64(db.Stats().Bytes) {
-		t.Errorf("the only set has %d bytes: %+v", held, db.Stats())
+		s, view := db.snapshot(c)
+		checkApproximate(t, s, view, c)
+		if held, _ := db.held(c); held != int64(db.Stats().Bytes) {
+			t.Errorf("after %s, the only set has %d bytes: %+v", name, held, db.Stats())
+		}
 	}
 }
 
@@ -184,7 +195,9 @@ func TestAnIndexIsNotBuiltAgainDuringARewrite(t *testing.T) {
 	db.opts.ApproximateFrom = 1000
 	c.Approximate = true
 	db.snapshot(c)
-	db.settledIndex(c)
+	if index, _ := db.settledIndex(c); index.Kind() != vector.FlatOnly {
+		t.Fatal("the limit leaves room for lists")
+	}
 	old := db.awaitLoads(c)
 	db.holdRewrite(c)
 	db.training <- struct{}{}

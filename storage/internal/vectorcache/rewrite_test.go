@@ -521,4 +521,21 @@ func TestACopyEndsEvenIfItsRoundsDoNotGetShorter(t *testing.T) {
 	if db.awaitLoads(c) == old || !db.check(c) {
 		t.Error("the rewrite has failed")
 	}
+	if c.Embedded < scatteredRows+maxCopyRounds*2*lastRoundRows {
+		t.Errorf("the copy has ended early, at %d vectors", c.Embedded)
+	}
+}
+
+func TestTheNewFileIsLentIfTheOldSetOnlyJustFits(t *testing.T) {
+	db, c := newScattered(t, 64, 1000)
+	db.SetLimit(1<<30, 0)
+	db.snapshot(c)
+	old := db.awaitLoads(c)
+	db.setLimit(old.bytes + scatteredRows*(vector.BytesPerSpilledVector+1))
+	whole := newLoad(0, true)
+	_, _, err := db.rewrite(old.setKey, whole)
+	must(t, err)
+	if kept := db.awaitLoads(c) == old; !kept || whole.lender.intactFile() == nil {
+		t.Errorf("the old set is kept: %v; the file is lent: %v", kept, whole.lender.mayLend())
+	}
 }

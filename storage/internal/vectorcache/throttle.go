@@ -18,7 +18,8 @@ type Throttle struct {
 	until context.Context
 }
 
-// Wait waits until a search among some owners may run. The caller calls end afterwards.
+// Wait waits until a search among some owners may run. The caller calls end after the search. After an error, which is
+// ctx's, nothing is held.
 func (t *Throttle) Wait(ctx context.Context, owners []snippet.Owner) (end func(), err error) {
 	if t == nil {
 		return func() {}, nil
@@ -30,8 +31,8 @@ func (t *Throttle) Wait(ctx context.Context, owners []snippet.Owner) (end func()
 	stop := context.AfterFunc(t.until, cancel)
 	defer stop()
 	holder, err := t.queue.Acquire(waiting, owners)
-	if err != nil && waiting.Err() != nil {
-		return func() {}, ctx.Err()
+	if err != nil && t.until.Err() != nil && ctx.Err() == nil {
+		return func() {}, nil
 	}
 	if err != nil {
 		return nil, err
