@@ -135,8 +135,17 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 			"snipctl doctor says how much is needed", "vectors", vectors)
 	case index != nil && index.Behind(view) >= max(minUnindexed, vectors/unindexedShare):
 		c.startIndexing(set, 0, set.trainedAfter, func(ctx context.Context) (*vector.Index, error) {
+			c.awaitRunningCommit()
 			return index.Extend(ctx, view)
 		})
+	}
+}
+
+// awaitRunningCommit waits until new views of the database have all commits that the cache has. An index can't serve a
+// view that is older than itself, so an extension that overtook its commit would make searches exact.
+func (c *Cache) awaitRunningCommit() {
+	if view, err := c.db.View(); err == nil { // after an error, searches get no views either
+		view.Close()
 	}
 }
 

@@ -3,7 +3,9 @@ package vectorcache
 import (
 	"bytes"
 	"log/slog"
+	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -173,4 +175,24 @@ func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {
 			t.Errorf("%+v: with %d bytes more, the index is %p, and %d bytes are missing", tc, missing, index, still)
 		}
 	}
+}
+
+func TestSearchesStayApproximateWhileALargeCommitIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := newDB(t)
+		db.opts.ApproximateFrom = 2000
+		c := db.embed("c", 2000, 1, 64)
+		c.Approximate = true
+		db.snapshot(c)
+		db.settledIndex(c)
+
+		db.db = slowDB{db} // the commit reaches the cache, but its write to the database is slow
+		change := Change{Collection: c.ID, Key: Key{owner(0), 0}, Vector: randomVector(64, 0)}
+		must(t, db.Commit(db.Index()+1, slices.Values(slices.Repeat([]Change{change}, minUnindexed)), nil))
+		synctest.Wait()
+		s, _ := db.snapshot(c)
+		if _, ok, err := searchOf(s, change.Vector).Approximate(t.Context(), 1, vector.Thorough); !ok {
+			t.Errorf("the search is exact: %v", err)
+		}
+	})
 }

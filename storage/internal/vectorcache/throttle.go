@@ -1,6 +1,7 @@
 package vectorcache
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/snipdb/snipdb/storage/internal/searchqueue"
@@ -35,7 +36,7 @@ func (t *Throttle) Wait(ctx context.Context, owners []snippet.Owner) (end func()
 		return func() {}, nil
 	}
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(ctx.Err(), err)
 	}
 	return func() { t.queue.Release(holder) }, nil
 }
