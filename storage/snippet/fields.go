@@ -33,14 +33,14 @@ const fieldTextBytes = 16
 // FieldKeys returns the sorted keys of a document with this canonical metadata.
 func FieldKeys(metadata []byte) []string {
 	keys := appendFieldKeys(nil, nil, metadata)
-	slices.Sort(keys)
-	keys = slices.Compact(keys)
 	if len(keys) > MaxFieldKeys {
 		return []string{ManyFields}
 	}
 	return keys
 }
 
+// appendFieldKeys adds the keys of an object to a sorted set. It stops once there are too many, so that large metadata
+// doesn't hold up the state machine.
 func appendFieldKeys(keys []string, parent, object []byte) []string {
 	for name, raw := range objectFields(object) {
 		path := joinPath(parent, name)
@@ -52,8 +52,16 @@ func appendFieldKeys(keys []string, parent, object []byte) []string {
 			values = slices.AppendSeq(values, arrayElements(raw))
 		}
 		for _, value := range values {
-			if v := canonicalValue(value); v.kind != kindNull {
-				keys = append(keys, string(v.appendKey(pathKey(path))))
+			if len(keys) > MaxFieldKeys {
+				return keys
+			}
+			v := canonicalValue(value)
+			if v.kind == kindNull {
+				continue
+			}
+			key := string(v.appendKey(pathKey(path)))
+			if at, found := slices.BinarySearch(keys, key); !found {
+				keys = slices.Insert(keys, at, key)
 			}
 		}
 	}

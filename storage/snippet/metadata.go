@@ -42,6 +42,13 @@ func MergeMetadata(doc, patch []byte) ([]byte, error) {
 	if len(patch) == 0 {
 		return doc, nil
 	}
+	if isCanonical(doc) && isCanonical(patch) {
+		merged := appendSpliced(make([]byte, 0, len(doc)+len(patch)), doc, patch)
+		// CanonicalMetadata has the rules for a result that is empty or too large.
+		if len(merged) > len("{}") && len(merged) <= MaxMetadataBytes {
+			return merged, nil
+		}
+	}
 	merged, err := mergePatch(doc, patch)
 	if err != nil {
 		return nil, err
