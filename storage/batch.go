@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -26,6 +27,12 @@ type Batch struct {
 	base uint64
 	// failed is the first error. After it, all calls fail, including Commit.
 	failed error
+	// makeRoom is nil or the function of OnGrowth. It is called again when Bytes and readBytes together have reached
+	// nextGrowth. What was read counts because the caller may keep it, as in the results of a command.
+	makeRoom              func(bytes int64, mayWait bool)
+	readBytes, nextGrowth int
+	// isLarge is set once the batch has grown by keptBytes. Its buffers are then never reused.
+	isLarge bool
 }
 
 // buffers are the contents of a batch, reused by later ones. The Batch itself is not
@@ -97,7 +104,7 @@ func (db *DB) NewBatch() *Batch {
 	in.accounts.total = h.total
 	in.accounts.points = h.points
 	in.accounts.off = db.opts.NoStateHash
-	return &Batch{buffers: in, db: db, base: db.commitCount.Load()}
+	return &Batch{buffers: in, db: db, base: db.commitCount.Load(), nextGrowth: keptBytes}
 }
 
 // keptBytes is the size of the largest buffer that is kept for the next batch.
@@ -124,23 +131,10 @@ func (b *Batch) Destroy() {
 	in.undo = in.undo[:0]
 	in.saves = in.saves[:0]
 	in.idem = idemState{}
-	if max(cap(in.rep.b), cap(in.values)) <= keptBytes {
+	if !b.isLarge && max(cap(in.rep.b), cap(in.values)) <= keptBytes {
 		db.batches.Put(in)
 	}
 	db.pins.release()
-}
-
-// Bytes is roughly the size of the batch.
-func (b *Batch) Bytes() int {
-	if b.buffers == nil {
-		return 0
-	}
-	const ofKey = 32
-	n := len(b.values)
-	for i := range b.overlays {
-		n += ofKey * len(b.overlays[i].rows)
-	}
-	return n
 }
 
 // Savepoint marks the state of the batch for Rollback.
@@ -244,6 +238,8 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 	if err != nil {
 		return nil, b.failRead("read", cf, err)
 	}
+	b.readBytes += len(v)
+	b.checkGrowth(2 * len(v)) // the reader may copy and decode the value
 	if cap(v) > cap(b.valueBuf) && cap(v) <= maxKeptValue {
 		b.valueBuf = v
 	}
@@ -324,6 +320,7 @@ func (b *Batch) set(cf int, key []byte, r row, old snippet.Sum) {
 	b.seq++
 	r.key, r.seq = at.key, b.seq
 	*at = r
+	b.checkGrowth(0)
 }
 
 // deleteRange deletes the keys in [lo, hi), which are already removed from the state
@@ -348,6 +345,9 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 // their rows.
 func (b *Batch) writeRows(at uint64) {
 	b.rep = newRep(b.rep.b)
+	if b.isLarge {
+		b.rep.b = slices.Grow(b.rep.b, b.encodedBytes()) // growing by appends would leave several copies as garbage
+	}
 	for cf := range b.overlays {
 		o, id := &b.overlays[cf], b.db.n.families[cf].id
 		for _, t := range o.ranges {

@@ -189,6 +189,12 @@ func (b *Batch) PutSnippet(coll uint32, d *snippet.Document, s *snippet.Snippet,
 func (b *Batch) putText(coll uint32, d *snippet.Document, number uint64, index int, content string) {
 	b.rowBuf = appendText(b.rowBuf[:0], d.ID, index, content)
 	putNew(b, cfText, appendTextKey(b.key(), coll, number), b.rowBuf)
+	if b.isLarge && b.failed == nil {
+		b.indexed.stored = append(b.indexed.stored, storedContent{
+			added: len(b.indexed.Added), off: len(b.values) - len(content), len: len(content),
+		})
+		content = "" // see lendTexts
+	}
 	b.indexed.Added = append(b.indexed.Added, textindex.Text{Collection: coll, Owner: d.Owner, Number: number,
 		Title: d.Title, Content: content})
 	b.indexed.documents.AddSnippet(coll, d, number)

@@ -245,6 +245,7 @@ func (db *DB) enter(verb string) error {
 // database is unknown: stop the process. Destroy the batch in any case. Errors include
 // ErrClosed, ErrReadOnly and ErrPosition.
 func (db *DB) Commit(b *Batch, at Position) error {
+	b.yieldToIndex()
 	db.commits.Lock()
 	defer db.commits.Unlock()
 	switch now := db.Position(); {
@@ -266,6 +267,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit: %w", b.failed)
 	}
 	// Invariants W1, V1 and D1: the search indexes are updated first.
+	b.lendTexts()
 	words := &commitWordRows{wordRows{n: db.n, rep: &b.rep}, db.hitRows, at.Index}
 	if err := db.words.Commit(&b.indexed.Changes, at.Index, words); err != nil {
 		return fmt.Errorf("storage: commit: %w", err)
@@ -277,6 +279,10 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	var row [positionBytes]byte
 	b.rep.put(db.n.families[cfMeta].id, keyPosition, appendPosition(row[:0], at))
 	b.failed = errCommitted
+	settled := b.settle(at)
+	if b.isLarge {
+		b.keepOnlyRep()
+	}
 	db.settled.Store(nil)
 	if err := db.n.writeRep(b.rep.bytes()); err != nil {
 		return fmt.Errorf("storage: commit %s: %w", at, err)
@@ -287,7 +293,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	db.hash.Store(&hashState{total: b.accounts.total, points: b.accounts.points})
 	db.commitCount.Add(1)
 	db.position.Store(&at)
-	db.settled.Store(b.settle(at))
+	db.settled.Store(settled)
 	db.words.Committed(&b.indexed.Changes)
 	return nil
 }

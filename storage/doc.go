@@ -50,6 +50,7 @@
 //	record.go      values, with record.proto
 //	level.go       format levels
 //	batch*.go      writing; overlay.go lets a batch read its own writes
+//	sizes.go       the reads with which the leader estimates the cost of a command
 //	view.go        reading by key; settled.go has what the views between two commits share
 //	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
 //	list_field.go  listings in the order of a metadata field

@@ -10,6 +10,8 @@ import (
 // rollback only shortens the lists.
 type indexed struct {
 	textindex.Changes
+	// stored locates the texts of those elements of Added whose Content is still missing.
+	stored    []storedContent
 	vectors   []vectorChange
 	documents docindex.Changes
 	// The vector cache can forget these spaces. The stored vectors of a dropped space are gone, whereas later commits
@@ -21,8 +23,11 @@ type indexed struct {
 type indexedLen struct {
 	colls, added, removed, embedded, retitled, several, dropped, vectors int
 	documents                                                            docindex.Mark
-	retiredSpaces, droppedSpaces                                         int
+	stored, retiredSpaces, droppedSpaces                                 int
 }
+
+// storedContent says that the text of Added[added] is at off and len in the batch's values.
+type storedContent struct{ added, off, len int }
 
 // vectorChange records that a vector was written or deleted. off and len locate a written vector in the batch's values.
 // len is 0 for a deletion.
@@ -35,8 +40,8 @@ type vectorChange struct {
 
 func (i *indexed) mark() indexedLen {
 	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled),
-		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark(), len(i.retiredSpaces),
-		len(i.droppedSpaces)}
+		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark(), len(i.stored),
+		len(i.retiredSpaces), len(i.droppedSpaces)}
 }
 
 func (i *indexed) cut(n indexedLen) {
@@ -47,6 +52,7 @@ func (i *indexed) cut(n indexedLen) {
 	i.Retitled = i.Retitled[:n.retitled]
 	i.SeveralSnippets = i.SeveralSnippets[:n.several]
 	i.Dropped = i.Dropped[:n.dropped]
+	i.stored = i.stored[:n.stored]
 	i.vectors = i.vectors[:n.vectors]
 	i.documents.Truncate(n.documents)
 	i.retiredSpaces = i.retiredSpaces[:n.retiredSpaces]

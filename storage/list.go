@@ -51,19 +51,27 @@ func (v *View) Expired(ctx context.Context, coll uint32, ms int64, limit int) ([
 }
 
 func (s session) expired(ctx context.Context, coll uint32, ms int64, limit int) (found []snippet.Document, err error) {
-	lo := appendListingPrefix(nil, coll, listExpires)
-	hi := appendTime(bytes.Clone(lo), ms+1)
-	for _, id := range s.rows(ctx, cfListing, lo, hi, 0, &err) {
-		if len(found) == limit {
-			break
-		}
-		d, err := s.listedDocument(coll, string(id))
+	ids, err := s.firstExpired(ctx, coll, ms, limit)
+	for _, id := range ids {
+		d, err := s.listedDocument(coll, id)
 		if err != nil {
 			return nil, err
 		}
 		found = append(found, *d)
 	}
 	return found, err
+}
+
+func (s session) firstExpired(ctx context.Context, coll uint32, ms int64, limit int) (ids []string, err error) {
+	lo := appendListingPrefix(nil, coll, listExpires)
+	hi := appendTime(bytes.Clone(lo), ms+1)
+	for _, id := range s.rows(ctx, cfListing, lo, hi, 0, &err) {
+		if len(ids) == limit {
+			break
+		}
+		ids = append(ids, string(id))
+	}
+	return ids, err
 }
 
 // listing is one call of Documents.

@@ -80,6 +80,10 @@ const (
 	sampleIntervalBytes = 128 << 10
 )
 
+// maxSampleBytes is the size at which a sample starts over. That of long texts would otherwise grow as large as the
+// index whose size it predicts.
+const maxSampleBytes = 4 << 20
+
 // estimateBytes returns how much a text adds to expectedBytes. Length is a poor predictor: once inverted, a list of
 // unique ids takes ten times the memory of prose. So estimateBytes inverts a random sample. If one in n texts is
 // sampled, a sampled text counts n times its measured size, and the other texts count 0. The sum tends to be too high,
@@ -94,6 +98,10 @@ func (d *delta) estimateBytes(t queuedText) int {
 	}
 	bytes := addMeasured(d.sample, queuedText{number: uint64(d.sample.Snippets()), tokens: t.tokens})
 	d.backlogBytes += bytes
+	if size := d.sample.Bytes(); size > maxSampleBytes {
+		d.backlogBytes -= size
+		d.sample = nil
+	}
 	return interval * bytes
 }
 

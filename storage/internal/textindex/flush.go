@@ -128,6 +128,10 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 			total -= others[0].bytes
 		}
 	}
+	for _, x := range full {
+		w.flushingBytes.Add(int64(x.bytes))
+	}
+	defer w.flushingBytes.Store(0)
 	w.totalDeltaBytes.Add(int64(total) - counted) // Store would lose what a commit has added meanwhile
 	for _, x := range full {
 		if err := w.flush(ctx, x.Index); err != nil {
@@ -135,6 +139,12 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// Overflow returns by how many bytes the deltas exceed their usual size, which is their limit plus as much again that
+// is being flushed. It is above 0 after a large commit, and while commits outrun the flushes.
+func (w *Indexes) Overflow() int64 {
+	return max(w.totalDeltaBytes.Load()+w.flushingBytes.Load()-2*w.deltaLimit.Load(), 0)
 }
 
 // deletedSnippets are the snippets that a new segment leaves out, because they were deleted up to the Raft index at.

@@ -133,6 +133,8 @@ type Indexes struct {
 	packsRows atomic.Bool
 	// totalDeltaBytes is the approximate size of all deltas.
 	totalDeltaBytes atomic.Int64
+	// flushingBytes is the size of the deltas that are being flushed, which totalDeltaBytes no longer counts.
+	flushingBytes atomic.Int64
 	// swaps counts the state changes of all indexes. If it has the same value before and after a view is opened, the
 	// current states match the view (W2).
 	swaps atomic.Uint64
