@@ -54,6 +54,9 @@ func (f *FSM) applyAll(logs []*raft.Log) ([]any, error) {
 	answers := make([]any, len(logs))
 	for i, l := range logs {
 		f.delivered = max(f.delivered, l.Index)
+		if f.o.OnlyLastResults && l.Type == raft.LogCommand {
+			clear(answers[:i])
+		}
 		results, err := p.apply(l)
 		if err != nil {
 			return nil, err
@@ -95,6 +98,7 @@ func (p *pending) apply(l *raft.Log) ([]*command.Result, error) {
 	}
 	if p.b == nil {
 		p.b = p.db.NewBatch()
+		p.b.OnGrowth(p.f.o.MakeRoom)
 	}
 	p.at = storage.Position{Index: l.Index, Term: l.Term}
 	switch l.Type {

@@ -23,6 +23,7 @@
 //	apply.go, execute.go          entries and commands; the switch over all commands
 //	mutate.go                     the switch over all mutations; conditions and scopes
 //	exactlyonce.go                idempotency keys
+//	cost*.go                      the leader's estimate of what applying a command takes
 //	format.go, system.go          the constants of the format; members, tokens, limits, the level
 //	collection.go, creators.go    collections, and changes of many documents; owners' collections
 //	document.go, documentkey.go   documents; ids per owner

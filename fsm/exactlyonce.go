@@ -55,6 +55,9 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	case !r.GetOutcome().Kept():
 		return r, nil
 	}
+	if e.f.o.MakeRoom != nil && isLargeBatch(kept) {
+		e.f.o.MakeRoom(int64(storedResultCopies*proto.Size(kept)), true)
+	}
 	stored, err := encodeRow(idem.GetRequestHash(), kept)
 	if err != nil {
 		return nil, err
@@ -167,6 +170,19 @@ func slim(r *command.Result, c *command.Command) *command.Result {
 	out := proto.CloneOf(r)
 	out.Snippet.Content = ""
 	return out
+}
+
+// isLargeBatch reports whether the result of a batch repeats so much of its documents that copies of it matter.
+func isLargeBatch(r *command.Result) bool {
+	return len(r.GetItems()) > 1 && proto.Size(r) > maxBatchResultBytes
+}
+
+// dropContents removes the titles, metadata and texts from the result of a batch, as a purge may. The response to a
+// batch doesn't need them.
+func dropContents(r *command.Result) {
+	for _, item := range r.GetItems() {
+		purgeResult(item, keepNames)
+	}
 }
 
 // contentOf returns the text in a mutation of one snippet, or "".

@@ -121,6 +121,9 @@ func (e *entry) run(commands []*command.Command) ([]*command.Result, error) {
 		if err != nil {
 			return nil, fmt.Errorf("command %d: %w", i, err)
 		}
+		if isLargeBatch(r) {
+			dropContents(r)
+		}
 		results[i] = r
 		e.f.metrics.outcomes[r.GetOutcome()].Inc()
 	}

@@ -62,8 +62,13 @@ const (
 )
 
 // maxBatchBytes is the size at which applied entries are committed before the rest of their
-// batch. It isn't part of the format, because it doesn't change the state.
-const maxBatchBytes = 16 << 20
+// batch. It is small, because the cost of an entry doesn't include those before it. It isn't
+// part of the format, because it doesn't change the state.
+const maxBatchBytes = 4 << 20
+
+// maxBatchResultBytes is the size above which the result of a batch is returned without the contents of its documents,
+// so that it can be sent to another node, or be part of a Commit. The stored result keeps them, as the format demands.
+const maxBatchResultBytes = 1 << 20
 
 // rules are constants of the format that tests lower.
 type rules struct {

@@ -43,6 +43,13 @@ type Options struct {
 	// or the node would still vote but apply nothing. nil logs the error and exits with
 	// status 1.
 	Fatal func(error)
+	// MakeRoom, if not nil, is called while a large entry is applied, before the process grows by that many bytes.
+	// Only the leader knows an entry's cost in advance, so this is how the caches of the other nodes give way.
+	// See storage.Batch.OnGrowth.
+	MakeRoom func(bytes int64, mayWait bool)
+	// OnlyLastResults makes ApplyBatch drop the results of all command entries but the last, which may be large. That
+	// suits a caller who proposes an entry only after the previous one was applied.
+	OnlyLastResults bool
 }
 
 // FSM implements raft.BatchingFSM on a storage.Store. Raft calls Apply,

@@ -25,6 +25,8 @@ const (
 	// maxScannedPerCall limits the rows that it scans.
 	maxMovedPerCall   = 256
 	maxScannedPerCall = 20_000
+	// maxMovedRowBytes is the size of the largest idempotency row that fits into a command, with the rest of MoveKeys.
+	maxMovedRowBytes = snippet.MaxCommandBytes - 1<<10
 )
 
 // ErrPartsLeft means that transactions that were prepared before the migration began are not finished yet. They may
@@ -149,6 +151,11 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
+		if len(row) > maxMovedRowBytes {
+			if row, err = withoutContents(row); err != nil {
+				return nil, nil, err
+			}
+		}
 		size += len(row)
 		if i > 0 && size > p.maxBytes { // the first row goes whatever its size, or the scan would never end
 			next = append(prefix, found[i-1].cursor...)
@@ -171,6 +178,16 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 		}
 	}
 	return steps, next, nil
+}
+
+// withoutContents returns an idempotency row after dropContents. Only the row of a batch can be too large for a command.
+func withoutContents(row []byte) ([]byte, error) {
+	request, r, err := decodeRow(row)
+	if err != nil {
+		return nil, err
+	}
+	dropContents(r)
+	return encodeRow(request, r)
 }
 
 // pass is the state of one call of Moves.

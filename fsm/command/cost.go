@@ -1,0 +1,26 @@
+package command
+
+import "time"
+
+// Cost estimates what it takes to apply a command. A command's size says little about that, because a small command may
+// rewrite, delete or repeat much stored data. The leader computes the cost before it proposes a command. It is no part
+// of the format, and may differ between releases.
+type Cost struct {
+	// Memory is the most bytes that a node holds for the command.
+	Memory int64
+	// Work is about how long the command holds up other writes, on one core of a small cloud machine.
+	Work time.Duration
+	// Mandatory is set if the command must not be refused for its cost: it is a retry whose result is stored, or it
+	// belongs to the background work of an embedder.
+	Mandatory bool
+}
+
+// A step is an entry that the smallest node holds without preparation, and that other writes hardly notice. These
+// limits bound the commands that share an entry, and each piece of the work that the server divides.
+const (
+	StepMemory = 32 << 20
+	stepWork   = 350 * time.Millisecond
+)
+
+// FitsStep reports whether the cost is within the limits of a step.
+func (c Cost) FitsStep() bool { return c.Memory <= StepMemory && c.Work <= stepWork }
