@@ -70,7 +70,10 @@ func (g *Group) backupStatus() (s backupStatus) {
 
 // ProposedMs returns when the last command at or before an index was proposed, in Unix milliseconds by the leader's
 // clock, or 0 if this node's log has none. It dates a backup that is made without a leader.
-func (g *Group) ProposedMs(index uint64) int64 { return proposedMs(g.entries, index) }
+func (g *Group) ProposedMs(index uint64) int64 {
+	_, ms := lastCommand(g.entries, index)
+	return ms
+}
 
 // OldestEntry returns the first index of this node's usable log. No later entry is missing.
 func (g *Group) OldestEntry() uint64 {

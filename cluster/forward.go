@@ -160,9 +160,13 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 // proposeAll proposes the commands of other nodes' clients here, and sets their results.
 //
 // They are queued for the node that sent them, and not for their owners. The response waits for all of them, so one
-// command behind its owner's long queue would hold up the other owners' commands.
+// command behind its owner's long queue would hold up the other owners' commands. For the same reason, the costly
+// commands that come alone have a queue of their own.
 func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) error {
 	sender := fair.OwnerOf(ctx)
+	if len(list) == 1 && !list[0].Shared {
+		sender += " alone"
+	}
 	now := time.Now()
 	var longestWait time.Duration
 	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
@@ -178,6 +182,7 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 		}
 		if pending[i] != nil {
 			pending[i].deadline = now.Add(r.Left)
+			pending[i].shared = r.Shared
 			queue = append(queue, pending[i])
 		}
 	}

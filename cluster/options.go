@@ -165,6 +165,8 @@ type Parts struct {
 	// Expired returns a command that deletes documents that have expired by ms (Unix milliseconds), or nil if there
 	// are none.
 	Expired func(ctx context.Context, ms int64) (*command.Command, error)
+	// Costs bound the memory and the work of each entry that this node proposes.
+	Costs *EntryCosts
 	// Watched reports whether consumers of the change feed wait for the next entries to be applied.
 	Watched func() bool
 }

@@ -29,7 +29,7 @@ const (
 	maxEntryCommands = 512
 )
 
-// The states of a proposal. It leaves "waiting" once (invariant G1), so a caller
+// The states of a proposal. It leaves "waiting" atomically (invariant G1), so a caller
 // that gives up learns for certain whether its command may still be applied.
 const (
 	waiting   int32 = iota // in the queue: may still be dropped
@@ -41,6 +41,8 @@ const (
 type proposal struct {
 	owner   fair.Owner
 	encoded []byte
+	// command is nil if it has no cost: see charge.go.
+	command *command.Command
 	key     command.ConflictKey
 	ms      int64 // the command's timestamp, in Unix milliseconds
 	queued  time.Time
@@ -48,10 +50,15 @@ type proposal struct {
 	// deadline is when a forwarded command expires in the queue. It is zero for local commands, which are abandoned
 	// when the context of await ends.
 	deadline time.Time
-	state    atomic.Int32
-	done     chan struct{} // closed once result and err are set
-	result   *command.Result
-	err      error
+	// divisible is contract.Write.Divisible, and shared is outbox.Received.Shared.
+	divisible, shared bool
+	// reserved says that the proposal holds proposals.reservation.
+	reserved bool
+
+	state  atomic.Int32
+	done   chan struct{} // closed once result and err are set
+	result *command.Result
+	err    error
 }
 
 // proposals forms entries from the commands that wait, and hands them to Raft.
@@ -73,6 +80,9 @@ type proposals struct {
 	// admit is Parts.Admit.
 	admit func(w contract.Write, propose bool) error
 	gate  *admission.Gate
+	// costs is nil if commands aren't charged. reservation has one unit, for a command that needs much memory.
+	costs       *EntryCosts
+	reservation *fair.Semaphore
 
 	mu       sync.Mutex // guards queue, inFlight, closed, pending
 	nonEmpty *sync.Cond
@@ -87,6 +97,8 @@ type proposals struct {
 	suspended atomic.Bool
 	// timestampTerm is the term for which newestMs was loaded from the log.
 	timestampTerm atomic.Uint64
+	// inherited is the index of the last command that the log had when that term began.
+	inherited atomic.Uint64
 	// transferSince is when Raft first refused an entry because of a leadership
 	// transfer, Unix nanoseconds; 0: it doesn't.
 	transferSince atomic.Int64
@@ -100,6 +112,8 @@ func (g *Group) newProposals() *proposals {
 		roster: g.roster,
 		admit:  g.parts.Admit, gate: g.gate, drained: make(chan struct{}),
 		transferring: make(chan struct{}, 1),
+		costs:        g.parts.Costs,
+		reservation:  fair.NewSemaphore(fair.Limits{Capacity: 1}),
 	}
 	p.nonEmpty = sync.NewCond(&p.mu)
 	return p
@@ -122,6 +136,8 @@ func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.R
 	return p.await(ctx, pr)
 }
 
+var errCatchingUp = fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
+
 // prepareFor runs admission control for a client's command on the leader, and returns its proposal. With a nil
 // command, it only reports whether a write would be admitted, and returns no proposal.
 func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Command, encoded []byte) (*proposal, error) {
@@ -132,7 +148,7 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 		err := p.admit(w, c != nil)
 		if errors.Is(err, contract.ErrToken) && p.state.TickTerm() != p.replica.term() {
 			// This new leader may not have applied the entry that created the token yet.
-			return nil, fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
+			return nil, errCatchingUp
 		}
 		if err != nil {
 			return nil, err
@@ -155,7 +171,9 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	if err := p.gate.AcquireFor(o, int64(len(encoded)), allowedWhenLow(c)); err != nil {
 		return nil, err
 	}
-	pr.owner, pr.size = o, int64(len(encoded))
+	pr.owner = o
+	pr.size = int64(len(encoded))
+	pr.divisible = w.Divisible
 	return pr, nil
 }
 
@@ -170,7 +188,11 @@ func (p *proposals) prepare(c *command.Command, encoded []byte, ms int64) (*prop
 	if term := p.replica.term(); p.timestampTerm.Load() != term {
 		p.loadLastTimestamp(term)
 	}
-	return &proposal{encoded: encoded, key: c.ConflictKey(), ms: ms, done: make(chan struct{})}, nil
+	pr := &proposal{encoded: encoded, key: c.ConflictKey(), ms: ms, done: make(chan struct{})}
+	if hasCost(c) {
+		pr.command = c
+	}
+	return pr, nil
 }
 
 // loadLastTimestamp raises newestMs to the timestamp of the last command in the log, which an earlier leader may have
@@ -183,22 +205,24 @@ func (p *proposals) loadLastTimestamp(term uint64) {
 	}
 	defer p.timestampTerm.Store(term)
 	if last, err := p.replica.entries.LastIndex(); err == nil {
-		p.newestMs = max(p.newestMs, proposedMs(p.replica.entries, last))
+		index, ms := lastCommand(p.replica.entries, last)
+		p.inherited.Store(index)
+		p.newestMs = max(p.newestMs, ms)
 	}
 }
 
-// proposedMs returns the timestamp of the last command at or before an index, or 0 if the log has none.
-func proposedMs(log raft.LogStore, index uint64) (ms int64) {
+// lastCommand returns the index and the timestamp of the last command at or before an index; 0 if the log has none.
+func lastCommand(log raft.LogStore, index uint64) (_ uint64, ms int64) {
 	for l := new(raft.Log); index > 0 && log.GetLog(index, l) == nil; index-- {
 		if l.Type == raft.LogCommand {
 			entry, _ := command.Decode(l.Data) // nil if it is corrupt, which the state machine reports
 			for _, c := range entry.GetCommands() {
 				ms = max(ms, c.GetProposedMs())
 			}
-			break
+			return index, ms
 		}
 	}
-	return ms
+	return 0, 0
 }
 
 // encode returns a command's bytes in a log entry.
@@ -227,6 +251,18 @@ func (p *proposals) check(c *command.Command, encoded []byte) error {
 // await waits for the result of a proposal. If ctx ends first, the error says whether the command may still be
 // applied.
 func (p *proposals) await(ctx context.Context, pr *proposal) (*command.Result, error) {
+	result, err := p.awaitOnce(ctx, pr)
+	needs, ok := errors.AsType[*needsReservation](err)
+	if !ok {
+		return result, err
+	}
+	if pr, err = p.reserveAndEnqueue(ctx, pr, needs.bytes); err != nil {
+		return nil, err
+	}
+	return p.awaitOnce(ctx, pr)
+}
+
+func (p *proposals) awaitOnce(ctx context.Context, pr *proposal) (*command.Result, error) {
 	select {
 	case <-pr.done:
 		return pr.result, pr.err
@@ -324,6 +360,9 @@ func (p *proposals) release(pr *proposal) {
 	if pr.size > 0 {
 		p.gate.ReleaseFor(pr.owner, pr.size)
 	}
+	if pr.reserved {
+		p.reservation.Release(pr.owner, 1)
+	}
 }
 
 // finishLocked releases a proposal's share of the admission budget, and wakes its caller. The caller holds mu.
@@ -351,7 +390,7 @@ func (p *proposals) run(ctx context.Context) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.work()
+		p.work(ctx)
 	}()
 	select {
 	case <-done:
@@ -361,14 +400,15 @@ func (p *proposals) run(ctx context.Context) {
 }
 
 // work proposes one entry after the other until the proposals are closed.
-func (p *proposals) work() {
+func (p *proposals) work(ctx context.Context) {
 	for {
 		batch := p.take()
 		if batch == nil {
 			return
 		}
+		batch = p.charge(ctx, batch)
 		if len(batch) == 0 {
-			continue // everything that waited had been abandoned
+			continue // everything that waited was abandoned or refused
 		}
 		entry := newEntry(batch)
 		failpoint.Hit(failpoint.ProposeBefore)
@@ -425,6 +465,7 @@ func newEntry(batch []*proposal) []byte {
 	for _, pr := range batch {
 		entry = command.AppendDated(entry, pr.encoded, pr.ms)
 		pr.encoded = nil
+		pr.command = nil
 	}
 	return entry
 }

@@ -81,6 +81,9 @@ type Write struct {
 	Operations int `json:"operations,omitempty"`
 	// Line is true for a line of an import. Imports can wait, so they leave part of the burst to other writes.
 	Line bool `json:"line,omitempty"`
+	// Divisible is true if the sender divides the write after a CostError. The leader then refuses it as soon as it
+	// would hold up other writes, and not only if memory can't hold it.
+	Divisible bool `json:"divisible,omitempty"`
 	// Owner is the fair.Owner of the request, for the calls that take no context. It is not forwarded.
 	Owner string `json:"-"`
 }

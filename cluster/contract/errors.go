@@ -48,6 +48,16 @@ var ErrOtherModel = errors.New("the query can't be compared with the stored vect
 
 func notApplied(text string) error { return &NotAppliedError{Cause: errors.New(text)} }
 
+// CostError says that applying a write would take more than the leader allows one entry. It is an ErrTooLarge.
+type CostError struct {
+	// Detail is for clients, and says what to do instead.
+	Detail string
+}
+
+func (e *CostError) Error() string { return e.Detail }
+
+func (e *CostError) Unwrap() error { return ErrTooLarge }
+
 // ShardError says that a request needs a shard that can't serve it. It is an ErrNoLeader.
 type ShardError struct {
 	Shard string

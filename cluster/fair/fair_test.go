@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -215,6 +216,32 @@ func TestAnOwnerWhoIsPassedOverComesFirstInTheNextBatch(t *testing.T) {
 		})
 		if got := strings.Join(batch, " "); got != want {
 			t.Errorf("batch: %s, want %s", got, want)
+		}
+	}
+}
+
+func TestPushFrontUndoesPop(t *testing.T) {
+	const items = "a1 b1 c1 a2 b2 a3"
+	for popped := range 7 {
+		var q Queue[string]
+		for _, item := range strings.Fields(items) {
+			q.Push(Owner(item[:1]), item)
+		}
+		var taken []string
+		for range popped {
+			item, _ := q.Pop()
+			taken = append(taken, item)
+		}
+		for _, item := range slices.Backward(taken) {
+			q.PushFront(Owner(item[:1]), item)
+		}
+		q.Push("d", "d1")
+		var got []string
+		for item, ok := q.Pop(); ok; item, ok = q.Pop() {
+			got = append(got, item)
+		}
+		if got, want := strings.Join(got, " "), "a1 b1 c1 d1 a2 b2 a3"; got != want {
+			t.Errorf("after %d items were put back: %s, want %s", popped, got, want)
 		}
 	}
 }

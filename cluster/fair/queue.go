@@ -52,6 +52,27 @@ func (q *Queue[T]) Push(o Owner, item T) {
 	q.size++
 }
 
+// PushFront undoes a Pop: the item becomes the oldest of its owner, whose turn it is again.
+func (q *Queue[T]) PushFront(o Owner, item T) {
+	q.Push(o, item)
+	f := q.flows[o]
+	copy(f.items[1:], f.items)
+	f.items[0] = item
+	if q.turns.first == f {
+		return
+	}
+	before := q.turns.first
+	for before.next != f {
+		before = before.next
+	}
+	before.next = f.next
+	if q.turns.last == f {
+		q.turns.last = before
+	}
+	f.next = q.turns.first
+	q.turns.first = f
+}
+
 // Peek returns the item that Pop would return.
 func (q *Queue[T]) Peek() (item T, ok bool) {
 	if q.size == 0 {

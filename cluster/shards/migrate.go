@@ -34,6 +34,8 @@ const (
 	// pauseFactor throttles a migration: after each step, it pauses for this multiple of the step's duration. So it
 	// slows down when the shards are busy.
 	pauseFactor = 1
+	// stuckPause is how long a migration waits before it tries again to move a document that was too large.
+	stuckPause = 30 * time.Second
 	// copyPageSize is how many collections copyCollections reads at once.
 	copyPageSize = 100
 )
@@ -59,8 +61,9 @@ type migrator struct {
 	// documents and bytes count what this node has moved since it started. remaining estimates the documents that are
 	// still to move.
 	documents, bytes, remaining atomic.Uint64
-	// waitsFor is set while this node leads a migration that waits for a format level.
-	waitsFor atomic.Pointer[lowLevelError]
+	// waitsFor is set while this node leads a migration that waits for the operator: for a format level, or because of
+	// a document that is too large.
+	waitsFor atomic.Pointer[error]
 
 	scan scan // used only by the goroutine of migrateLoop
 }
@@ -84,8 +87,11 @@ func (mg *migrator) migrateLoop(ctx context.Context) {
 			continue
 		}
 		err = mg.migrate(ctx, g)
-		lowLevel, _ := errors.AsType[*lowLevelError](err)
-		mg.waitsFor.Store(lowLevel)
+		if needsOperator(err) {
+			mg.waitsFor.Store(new(err))
+		} else {
+			mg.waitsFor.Store(nil)
+		}
 		if err == nil && mg.o.Name == Default {
 			err = mg.startRebalance(ctx, g)
 		}
@@ -97,6 +103,15 @@ func (mg *migrator) migrateLoop(ctx context.Context) {
 			mg.log.Warn("documents can't move between the shards now; trying again", "error", err)
 		}
 	}
+}
+
+// errTooLargeToMove is part of the error for a document that the memory of its new shard can't hold.
+var errTooLargeToMove = errors.New("is too large to move")
+
+// needsOperator reports whether an error stops a migration until the operator acts.
+func needsOperator(err error) bool {
+	_, lowLevel := errors.AsType[*lowLevelError](err)
+	return lowLevel || errors.Is(err, errTooLargeToMove)
 }
 
 // scan is the state of one pass over the slots that are leaving this node's shard.
@@ -113,12 +128,31 @@ type scan struct {
 	closed, pastDuplicates bool
 	// checkedLevel is the highest format level that checkLevels has seen in all targets; 0: none.
 	checkedLevel uint32
+	// stuck is the error of a document that is too large to move. The scan pauses for it until stuckUntil.
+	stuck      error
+	stuckUntil time.Time
 }
 
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
 // less likely to include one that clients are writing. After the smallest size it returns to the largest, because a
 // document that is larger than a step takes longer to move.
 func (pass *scan) stepSize() int { return stepBytes >> (2 * (pass.conflicts % 4)) }
+
+// tooCostly handles a step that a shard has refused for its memory, and returns the error to report. The next step is
+// smaller. If this one was a single document, the migration can't go on until the operator acts, so it is tried again
+// only now and then: each attempt stages the whole document.
+func (pass *scan) tooCostly(step *Step, err error) error {
+	documents := step.Here.GetMoveHere().GetDocuments()
+	if len(documents) != 1 {
+		pass.conflicts++
+		return err
+	}
+	pass.stuckUntil = time.Now().Add(stuckPause)
+	pass.stuck = fmt.Errorf("document %s of collection %q %w; divide or delete it, or raise --memory-limit in shard %s",
+		snippet.QuoteDocument(documents[0].GetDocument().GetId()), step.Here.GetCollection(), errTooLargeToMove,
+		step.Shard)
+	return pass.stuck
+}
 
 // migrate empties the slots that are leaving this node's shard. After an error, the next call resumes the scan. A new
 // leader starts from the beginning and finds what is left.
@@ -152,6 +186,9 @@ func (mg *migrator) migrate(ctx context.Context, g Group) error {
 		all := countBits(assigned.GetSlots())
 		leaving := countBits(assigned.GetLeaving())
 		*pass = scan{move: number, closed: closed, total: documents * leaving / max(all, 1)}
+	}
+	if time.Now().Before(pass.stuckUntil) {
+		return pass.stuck
 	}
 	defer mg.remaining.Store(0)
 	for !pass.ended {
@@ -270,6 +307,9 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end b
 	duplicates := 0
 	for _, step := range steps {
 		present, done, err := mg.transfer(ctx, &step)
+		if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly {
+			return false, pass.tooCostly(&step, err)
+		}
 		if err != nil {
 			return false, fmt.Errorf("to shard %s: %w", step.Shard, err)
 		}
@@ -282,6 +322,7 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end b
 		mg.documents.Add(uint64(step.Documents))
 		mg.bytes.Add(uint64(step.Bytes))
 	}
+	mg.waitsFor.Store(nil)
 	pass.after = next
 	pass.conflicts = 0
 	pass.pastDuplicates = duplicates == 0 && len(steps) > 0

@@ -49,7 +49,6 @@ func (mg *migrator) checkLevels(ctx context.Context, pass *scan, steps []Step, o
 		}
 	}
 	pass.checkedLevel = needed
-	mg.waitsFor.Store(nil)
 	return nil
 }
 
@@ -76,10 +75,10 @@ func (mg *migrator) targetLevel(ctx context.Context, shard string, needed uint32
 	return level, nil
 }
 
-// blocked returns the reason why this node's migration waits for a format level, or nil.
+// blocked returns the reason why this node's migration waits for the operator, or nil.
 func (mg *migrator) blocked() error {
 	if why := mg.waitsFor.Load(); why != nil {
-		return why
+		return *why
 	}
 	return nil
 }

@@ -148,7 +148,11 @@ func (tx *transactions) coordinate(
 			t.participants = append(t.participants, shardOfOp[i])
 		}
 	}
-	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp, abandoned)
+	conflict, err := tx.prepare(ctx, w, c, t, commit, mutations, shardOfOp, abandoned)
+	if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly && c.GetIdempotency() != nil {
+		tx.completeTxn(ctx, t, 0)
+		return tx.replayOnly(ctx, w, c, t.commitShard, commit, err)
+	}
 	if conflict == nil && err == nil {
 		err = tx.linkParticipants(ctx, t, commit)
 	}
@@ -194,6 +198,30 @@ func (tx *transactions) coordinate(
 	return r, err
 }
 
+// replayOnly is for a transaction that a participant has refused for its cost. The request may be a retry of one that
+// was applied, which only the commit-record shard knows. replayOnly returns the stored result, or else tooCostly.
+//
+// It sends a Commit that can't succeed, and whose refusal isn't stored. That has the client's first operation, because
+// a stored redirect applies to that one.
+func (tx *transactions) replayOnly(
+	ctx context.Context, w contract.Write, c *command.Command, shard string, commit *command.Commit, tooCostly error,
+) (*command.Result, error) {
+	if _, err := tx.resolve(ctx, shard, commit.GetId()); err != nil { // the abort record makes the Commit fail
+		return nil, notApplied(err)
+	}
+	commit.Operations = commit.GetOperations()[:1]
+	r, err := tx.client.proposeTo(ctx, shard, w, &command.Command{
+		Idempotency: c.GetIdempotency(), Scope: c.GetScope(), Op: &command.Command_Commit{Commit: commit},
+	})
+	switch {
+	case err != nil:
+		return nil, notApplied(err)
+	case r.GetOutcome() == command.Outcome_WRITE_CONFLICT:
+		return nil, tooCostly
+	}
+	return r, nil
+}
+
 // prepare is phase one. It sends each participant its part in parallel, and copies the results and the log positions
 // into commit. conflict is the result of a participant that has met a lock, or nil. After a conflict or an error, the
 // caller must abort; the error always means "not applied".
@@ -202,9 +230,10 @@ func (tx *transactions) coordinate(
 // while another participant fails to respond. The aborted shards are removed from t.participants, because a second
 // Finish would cost each of them another log entry.
 func (tx *transactions) prepare(
-	ctx context.Context, c *command.Command, t *txn, commit *command.Commit, mutations []*command.Mutation,
-	shardOfOp []string, abandoned <-chan struct{},
+	ctx context.Context, w contract.Write, c *command.Command, t *txn, commit *command.Commit,
+	mutations []*command.Mutation, shardOfOp []string, abandoned <-chan struct{},
 ) (conflict *command.Result, err error) {
+	w = contract.Write{Authenticated: true, Divisible: w.Divisible} // Commit checks the token and the rate limits
 	results := make([]*command.Result, len(t.participants))
 	errs := make([]error, len(results))
 	parts := make([][]int, len(results)) // for each participant, the indexes of its mutations
@@ -221,7 +250,7 @@ func (tx *transactions) prepare(
 			}
 		}
 		wait.Go(func() {
-			results[n], errs[n] = tx.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
+			results[n], errs[n] = tx.client.proposeTo(ctx, shard, w, &command.Command{
 				// The key keeps a late duplicate from preparing the part again. It names the shard, because migration
 				// copies keys between shards. The prefix is stored, so it keeps its old name.
 				Idempotency: &command.Idempotency{Key: "joint/" + shard + "/" + t.id},

@@ -19,6 +19,8 @@ type head struct {
 	LeftMs int64 `json:"left_ms"`
 	// Bytes is the size of the command; 0: there is none.
 	Bytes int `json:"bytes,omitempty"`
+	// Shared is as in Received.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // resultHead describes a result in a response.
@@ -31,6 +33,8 @@ type resultHead struct {
 type Received struct {
 	Write contract.Write
 	Left  time.Duration // how long its client still waits
+	// Shared is true if other commands wait for the response, and the sender understands peers.ErrSendAlone.
+	Shared bool
 	// Command is nil if the sender only checks whether a write would be admitted.
 	Command *command.Command
 	Encoded []byte // Command, as it was sent
@@ -48,7 +52,7 @@ func DecodeRequest(body []byte) ([]Received, error) {
 	}
 	list := make([]Received, len(heads))
 	for i, h := range heads {
-		list[i] = Received{Write: h.Write, Left: time.Duration(h.LeftMs) * time.Millisecond}
+		list[i] = Received{Write: h.Write, Left: time.Duration(h.LeftMs) * time.Millisecond, Shared: h.Shared}
 		if h.Bytes > 0 {
 			list[i].Command, list[i].Encoded, list[i].Err = onlyCommand(entries[i])
 		}

@@ -22,6 +22,9 @@ const (
 	// With only one, a command may have to wait for two log entries. As a compromise, a second request is sent only
 	// if it has at least as many commands as the first.
 	maxRequests = 2
+	// maxAloneRequests bounds the further requests, each with one costly command. They must leave most of the
+	// connections to the leader to other requests.
+	maxAloneRequests = 4
 	// maxRequestBytes bounds the commands of one request, unless there is only one.
 	maxRequestBytes = 1 << 20
 	// maxRequestCommands bounds their number. They all fit into one log entry.
@@ -48,6 +51,8 @@ type Outbox struct {
 	queue    fair.Queue[*queuedCommand]
 	requests int // goroutines that send what is in the queue
 	inFlight int // commands in their requests
+	// alone has a unit for each request of sendAlone, which creates it.
+	alone *fair.Semaphore
 }
 
 // queuedCommand is a command that is being forwarded. It leaves the state "waiting" exactly once, so a client that
@@ -83,6 +88,34 @@ func (o *Outbox) Send(
 	if err := o.enqueue(l); err != nil {
 		return nil, err
 	}
+	result, err := o.await(ctx, l)
+	if !errors.Is(err, peers.ErrSendAlone) {
+		return result, err
+	}
+	return o.sendAlone(ctx, l)
+}
+
+// sendAlone sends a costly command in a request of its own, while the other commands go on.
+func (o *Outbox) sendAlone(ctx context.Context, l *queuedCommand) (*command.Result, error) {
+	o.mu.Lock()
+	if o.alone == nil {
+		o.alone = fair.NewSemaphore(fair.Limits{Capacity: maxAloneRequests, Waiters: maxQueue})
+	}
+	o.mu.Unlock()
+	// Check the context first, because Acquire takes a free unit even if its context has ended.
+	if ctx.Err() != nil || o.alone.Acquire(ctx, l.owner, 1) != nil {
+		return nil, contract.ErrExpired
+	}
+	defer o.alone.Release(l.owner, 1)
+	l.err = nil
+	if err := o.exchange(ctx, []*queuedCommand{l}, false); err != nil {
+		return nil, err
+	}
+	return l.result, l.err
+}
+
+// await waits for the result of a queued command.
+func (o *Outbox) await(ctx context.Context, l *queuedCommand) (*command.Result, error) {
 	var cause, notSent error
 	select {
 	case <-l.done:
@@ -141,7 +174,7 @@ func (o *Outbox) send(ctx context.Context) {
 		if len(batch) == 0 {
 			return
 		}
-		if err := o.exchange(ctx, batch); err != nil {
+		if err := o.exchange(ctx, batch, true); err != nil {
 			for _, l := range batch {
 				l.err = err
 			}
@@ -192,8 +225,9 @@ func (o *Outbox) take(completed int) (batch []*queuedCommand) {
 	return batch
 }
 
-// exchange sends a batch and sets the result of each command. A returned error applies to the whole batch.
-func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand) error {
+// exchange sends a batch and sets the result of each command. A returned error applies to the whole batch. shared says
+// that other commands wait for the response, in this request or in the queue.
+func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand, shared bool) error {
 	heads := make([]head, len(batch))
 	// Each command has two parts, its framing and its bytes. Joining them here would cost a copy.
 	entries := make([][]byte, 0, 2*len(batch))
@@ -203,7 +237,7 @@ func (o *Outbox) exchange(ctx context.Context, batch []*queuedCommand) error {
 		// definite response instead of an unknown outcome from this node.
 		left := time.Until(l.deadline)
 		left -= min(left/10, 100*time.Millisecond)
-		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds()}
+		heads[i] = head{Write: l.write, LeftMs: left.Milliseconds(), Shared: shared}
 		if l.encoded != nil {
 			begin := command.BeginCommand(nil, len(l.encoded))
 			entries = append(entries, begin, l.encoded)

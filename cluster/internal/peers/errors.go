@@ -26,6 +26,7 @@ const (
 	codeInUse      = "id_in_use"
 	codeUnknown    = "outcome_unknown"
 	codeOverload   = "overload"
+	codeTooLarge   = "too_large"
 )
 
 // codes maps the errors that have no fields to their codes. The first match counts.
@@ -36,13 +37,18 @@ var codes = []struct {
 	{codeNoLeader, contract.ErrNoLeader},
 	{codeNotReady, contract.ErrNotReady},
 	{"expired", contract.ErrExpired},
-	{"too_large", contract.ErrTooLarge},
+	{codeTooLarge, contract.ErrTooLarge},
+	{"send_alone", ErrSendAlone},
 	{"token", contract.ErrToken},
 	{codeNoRoute, contract.ErrOldRelease},
 }
 
 // ErrNotSent says that a request did not reach the other node.
 var ErrNotSent error = &contract.NotAppliedError{Cause: errors.New("the request was not sent")}
+
+// ErrSendAlone refuses a forwarded command that would hold up the others in its request. Its sender repeats it in a
+// request of its own.
+var ErrSendAlone error = &contract.NotAppliedError{Cause: errors.New("the command needs a request of its own")}
 
 // RemoteError is an error that another node answered with.
 type RemoteError struct {
@@ -82,6 +88,12 @@ func EncodeError(err error) *RemoteError {
 		out := newRemoteError(codeOverload, "%s", overload.Detail)
 		out.Reason = overload.Reason
 		out.RetryAfterMs = (overload.RetryAfter + time.Millisecond - 1).Milliseconds() // rounded up
+		return out
+	}
+	// A CostError has the code of ErrTooLarge, which older releases know, and a reason that tells the two apart.
+	if cost, ok := errors.AsType[*contract.CostError](err); ok && code != codeUnknown {
+		out := newRemoteError(codeTooLarge, "%s", cost.Detail)
+		out.Reason = contract.MemoryLow
 		return out
 	}
 	var remote *RemoteError
@@ -141,6 +153,10 @@ func DecodeError(err error) error {
 			Reason:     remote.Reason,
 			RetryAfter: time.Duration(remote.RetryAfterMs) * time.Millisecond,
 			Detail:     remote.Message,
+		}
+	case codeTooLarge:
+		if remote.Reason == contract.MemoryLow {
+			return &contract.CostError{Detail: remote.Message}
 		}
 	case codeUnknown:
 		return &contract.OutcomeUnknownError{Cause: err}

@@ -70,6 +70,7 @@ func LimitFor(bytes int64) int64 { return limitFor(bytes, highPercent) }
 type Store interface {
 	SetMemoryLimits(storage.MemoryLimits) error
 	MemoryUse() storage.MemoryUse
+	IndexBacklog() int64
 	Unflushed() uint64
 	Flush() error
 }
@@ -99,6 +100,8 @@ type Governor struct {
 	level atomic.Int64
 	// exhausted is true if watch's last attempt to free memory left the process above gatePercent.
 	exhausted atomic.Bool
+	// nextRoomWait is when AwaitRoom may wait again, in Unix nanoseconds.
+	nextRoomWait atomic.Int64
 	// flushes holds at most one request for keepFlushing. A request is a channel, which is closed when the flush has
 	// ended.
 	flushes chan chan struct{}

@@ -27,10 +27,14 @@ const (
 const (
 	// flushWait bounds the wait for a flush, which doesn't end on a full disk.
 	flushWait = 2 * time.Second
+	// roomWait and backlogWait bound the waits of AwaitRoom for requests and for the text index.
+	roomWait    = 2 * time.Second
+	backlogWait = 30 * time.Second
 	// These keep flushes from being too frequent or too small. Lasting memory pressure would otherwise fill RocksDB's
-	// level 0 with tiny files.
-	flushInterval = 10 * time.Second
-	minFlushBytes = 4 * mebibyte
+	// level 0 with tiny files. A flush of largeFlushBytes, as after a large write, needn't wait for the interval.
+	flushInterval   = 10 * time.Second
+	minFlushBytes   = 4 * mebibyte
+	largeFlushBytes = 16 * mebibyte
 	// Once the caches haven't shrunk for calmTime, they may grow until the process reaches goPercent instead of
 	// lowPercent.
 	calmTime = time.Minute
@@ -60,6 +64,41 @@ func (g *Governor) MakeRoom(bytes int64) bool {
 		g.stepDown()
 	}
 	return g.fits(bytes, gatePercent)
+}
+
+// MakeRoomForEntry is MakeRoom for applying a log entry. It also counts what the text index has yet to take for earlier
+// entries, which no measurement shows.
+func (g *Governor) MakeRoomForEntry(bytes int64) bool {
+	return g.MakeRoom(bytes + g.store.IndexBacklog())
+}
+
+// AwaitRoom is MakeRoomForEntry for an entry that is committed, and so can't be refused. If there is no room, it may
+// wait until the text index has flushed its backlog, and for much memory also briefly for running requests.
+func (g *Governor) AwaitRoom(bytes int64, mayWait bool) {
+	if !mayWait {
+		g.MakeRoom(bytes)
+		return
+	}
+	began := time.Now()
+	isLarge := bytes >= percent(g.limit, 100-goPercent)
+	for !g.MakeRoomForEntry(bytes) {
+		var longest time.Duration
+		switch {
+		case g.store.IndexBacklog() > 0:
+			longest = backlogWait
+		case isLarge:
+			longest = roomWait
+		}
+		if longest == 0 || began.UnixNano() < g.nextRoomWait.Load() {
+			return
+		}
+		if waited := time.Since(began); waited >= longest {
+			// A node that stays short of memory must still keep up with the log, so it waits at most half of the time.
+			g.nextRoomWait.Store(time.Now().Add(min(waited, longest)).UnixNano())
+			return
+		}
+		<-time.After(minInterval)
+	}
 }
 
 // DropCaches empties the caches, but keeps the indexes. It is for an operation that has run out of memory, and doesn't
@@ -98,10 +137,14 @@ func (g *Governor) shrinkCaches(bytes int64) {
 	}
 	// RocksDB enforces the memtables' limit only during a write. So flush them here, because memory must be freed on an
 	// idle node too (invariant M1).
-	if g.fits(bytes, lowPercent) || time.Since(g.flushed) < flushInterval {
+	if g.fits(bytes, lowPercent) {
 		return
 	}
-	if g.store.Unflushed() >= minFlushBytes || !g.fits(0, gatePercent) {
+	unflushed := g.store.Unflushed()
+	if unflushed < largeFlushBytes && time.Since(g.flushed) < flushInterval {
+		return
+	}
+	if unflushed >= minFlushBytes || !g.fits(0, gatePercent) {
 		g.flush()
 	}
 }

@@ -14,6 +14,9 @@ import (
 type process struct {
 	other, required, garbage, memtables, caches, indexes int64
 
+	// backlogUntil is when the text index has flushed its backlog of 500 MiB.
+	backlogUntil time.Time
+
 	limits storage.MemoryLimits
 	disk   chan struct{} // if not nil, a flush waits for it
 	log    strings.Builder
@@ -27,6 +30,13 @@ func (p *process) SetMemoryLimits(l storage.MemoryLimits) error {
 func (p *process) MemoryUse() storage.MemoryUse {
 	cached := p.limits.CacheShare*float64(p.caches) + p.limits.IndexShare*float64(p.indexes)
 	return storage.MemoryUse{Caches: int64(cached * mebibyte), Required: p.required * mebibyte}
+}
+
+func (p *process) IndexBacklog() int64 {
+	if time.Now().Before(p.backlogUntil) {
+		return 500 * mebibyte
+	}
+	return 0
 }
 
 func (p *process) Unflushed() uint64 { return uint64(p.memtables * mebibyte) }
@@ -186,6 +196,30 @@ func TestTheGateWaitsBrieflyForMemoryToBeFreed(t *testing.T) {
 			}
 			if low, _ := g.Low(); low != row.low {
 				t.Errorf("%+v: low: %v", row, low)
+			}
+		})
+	}
+}
+
+func TestHowLongACommittedEntryWaitsForRoom(t *testing.T) {
+	for name, row := range map[string]struct {
+		used, needed  int64 // in MiB
+		backlog, want time.Duration
+	}{
+		"it has room":                        {300, 100, time.Hour, 0},
+		"the backlog takes the room":         {600, 1, 5 * time.Second, 5 * time.Second},
+		"the backlog stays":                  {600, 1, time.Hour, backlogWait},
+		"a large entry on a full node":       {900, 300, 0, roomWait},
+		"a small entry on a node that is so": {990, 1, 0, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			g := governorOf(t, &process{other: row.used, backlogUntil: began.Add(row.backlog)})
+			for range 2 { // after a wait in vain, the next entry doesn't wait
+				g.AwaitRoom(row.needed*mebibyte, true)
+				if waited := time.Since(began); waited != row.want {
+					t.Errorf("%s: waited %v, want %v", name, waited, row.want)
+				}
 			}
 		})
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
 	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 )
 
@@ -25,6 +26,7 @@ const (
 const (
 	bodyShare       = 16
 	requestShare    = 8
+	minEntryShare   = 8
 	maxRocksDBShare = 2
 	minRocksDBShare = 8
 	maxVectorShare  = 4
@@ -37,6 +39,8 @@ type memoryBudget struct {
 	// bodies is the memory for raw request bodies, and requests is the memory for the data that requests decode or
 	// read. Both are seldom full at once. If they are, the caches shrink to make room.
 	bodies, requests int64
+	// entry is the most that applying one log entry may take. The caches give it up for that.
+	entry int64
 	// rocksDB is for the block cache and the memtables.
 	rocksDB int64
 	// vectors is for the vector cache. The other indexes and caches of searches are in proportion to it.
@@ -57,6 +61,7 @@ func (c *Config) divideMemory(limit, models int64) memoryBudget {
 	b.bodies = min(max(limit/bodyShare, minBodyMemory), maxBodyMemory)
 	b.requests = limit / requestShare
 	caches := memory.Gate(limit) - baseMemory - models - b.bodies - b.requests
+	b.entry = max(caches, limit/minEntryShare, command.StepMemory)
 	profile, _ := storage.Options{Profile: storage.Profile(c.Profile)}.MemoryBudget() // Validate reports the error
 	leastRocksDB := cmp.Or(b.rocksDB, max(min(wholeMiB(limit/minRocksDBShare), profile), minMemoryBudget))
 	if b.vectors == 0 {

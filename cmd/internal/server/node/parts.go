@@ -98,6 +98,12 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
 		Watched:        s.fsm.Notifier().Watched,
+
+		Costs: &cluster.EntryCosts{
+			Estimate:    s.fsm.Cost,
+			MemoryLimit: s.budget().entry,
+			MakeRoom:    s.governor.MakeRoomForEntry,
+		},
 	}
 }
 

@@ -349,7 +349,13 @@ func (s *server) openStateMachine() (err error) {
 	})
 	registerer := cluster.GroupRegisterer(s.registry, s.config.Shard)
 	registerer.MustRegister(&groupMetrics{store: s.store, snapshots: s.snapshots})
-	s.fsm, err = fsm.New(s.store, s.snapshots, fsm.Options{Logger: s.log, Registerer: registerer, Fatal: s.fatal})
+	s.fsm, err = fsm.New(s.store, s.snapshots, fsm.Options{
+		Logger:          s.log,
+		Registerer:      registerer,
+		Fatal:           s.fatal,
+		MakeRoom:        s.governor.AwaitRoom,
+		OnlyLastResults: true,
+	})
 	return err
 }
 

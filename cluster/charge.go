@@ -1,0 +1,208 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// A committed entry can't be refused: a node that dies of it dies again at each restart, and so do the others. So the
+// leader charges each command its cost before it proposes the entry (invariant G9). It does so when the previous entry
+// is applied, because an earlier command may make a later one far more expensive.
+//
+// The commands of an entry are one step together (command.Cost.FitsStep), not counting the light ones. A larger command
+// begins an entry. If its memory exceeds a step, its caller first waits for the node's one reservation, and for room in
+// the process.
+
+const (
+	// roomPollInterval is how often the holder of the reservation checks whether the process has room.
+	roomPollInterval = 100 * time.Millisecond
+	// maxDeferringOwners ends the estimates for one entry once so many owners have a command that doesn't fit.
+	maxDeferringOwners = 8
+	// The commands of a forwarded request get one response, and the request's size is what bounds their work. A command
+	// that takes more than sharedWork, plus sharedWorkPerByte of its size, is sent again in a request of its own.
+	sharedWork        = 2 * time.Millisecond
+	sharedWorkPerByte = time.Microsecond
+)
+
+// EntryCosts let a leader bound what applying an entry takes. It assumes that all members have as much memory as it has.
+type EntryCosts struct {
+	// Estimate returns the cost of a command that is applied next, and dated ms.
+	Estimate func(ctx context.Context, c *command.Command, ms int64) (command.Cost, error)
+	// MemoryLimit is the most memory that one entry may take, in bytes; 0: unknown, so none is refused.
+	MemoryLimit int64
+	// MakeRoom shrinks the caches, and reports whether the process can then grow by that many bytes.
+	MakeRoom func(bytes int64) bool
+}
+
+// needsReservation is the error of a proposal whose caller must get the reservation, and then queue it again.
+type needsReservation struct{ bytes int64 }
+
+func (e *needsReservation) Error() string {
+	return fmt.Sprintf("cluster: the command needs a reservation of %d bytes", e.bytes)
+}
+
+// errDeferred leaves a proposal to the next entry.
+var errDeferred = errors.New("cluster: the command doesn't fit into this entry")
+
+// hasCost reports whether a command may touch stored documents.
+func hasCost(c *command.Command) bool {
+	switch c.GetOp().(type) {
+	case *command.Command_Mutation, *command.Command_Batch, *command.Command_Prepare, *command.Command_Commit,
+		*command.Command_SetIdEntries, *command.Command_FenceIdEntries:
+		return true
+	}
+	return false
+}
+
+// charge returns the proposals of a batch that make the next entry. It refuses the others, or puts them back into the
+// queue. It reads the state without holding mu, because the disk may hang.
+func (p *proposals) charge(ctx context.Context, batch []*proposal) []*proposal {
+	if p.costs == nil || !slices.ContainsFunc(batch, func(pr *proposal) bool { return pr.command != nil }) {
+		return batch
+	}
+	behind := p.awaitInherited(ctx)
+	var entry command.Cost
+	var verdicts map[*proposal]error
+	var deferring []fair.Owner
+	for _, pr := range batch {
+		var err error
+		switch {
+		case pr.command == nil:
+		case behind != nil:
+			err = behind
+		case len(deferring) == maxDeferringOwners || slices.Contains(deferring, pr.owner):
+			err = errDeferred // an owner's commands stay in their order
+		default:
+			if err = p.addCost(ctx, &entry, pr); errors.Is(err, errDeferred) {
+				deferring = append(deferring, pr.owner)
+			}
+		}
+		if err == nil {
+			continue
+		}
+		if verdicts == nil {
+			verdicts = map[*proposal]error{}
+		}
+		verdicts[pr] = err
+	}
+	if verdicts == nil {
+		return batch
+	}
+	return p.withdraw(verdicts)
+}
+
+// awaitInherited waits until a new leader has applied the commands of earlier terms. Until then, its state may lack the
+// data that a command touches, or the stored result of a retry.
+func (p *proposals) awaitInherited(ctx context.Context) error {
+	inherited := p.inherited.Load()
+	if applied, _ := p.state.Applied(); applied >= inherited {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.o.ElectionTimeout)
+	defer cancel()
+	if p.state.WaitApplied(ctx, inherited) != nil {
+		return errCatchingUp
+	}
+	return nil
+}
+
+// addCost adds a proposal's cost to that of the entry, or returns why the proposal can't be part of the entry.
+func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *proposal) error {
+	cost, err := p.costs.Estimate(ctx, pr.command, pr.ms)
+	if err != nil {
+		// The state machine meets the same fault, and knows how to deal with a damaged database.
+		p.log.Warn("proposing a command without knowing its cost", "error", err)
+		return nil
+	}
+	limit := p.costs.MemoryLimit
+	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
+	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
+	outweighsItsSize := cost.Work > sharedWork+sharedWorkPerByte*time.Duration(len(pr.encoded))
+	switch {
+	case !cost.Mandatory && limit > 0 && cost.Memory > limit:
+		return tooMuchMemory(cost.Memory, limit)
+	case !cost.Mandatory && pr.divisible && !cost.FitsStep():
+		return &contract.CostError{Detail: "the write is too much work for one step"}
+	case pr.shared && (reserves || outweighsItsSize):
+		return peers.ErrSendAlone
+	case reserves:
+		return &needsReservation{bytes: min(cost.Memory, limit)}
+	case isLight(cost) && entry.Memory <= command.StepMemory:
+		return nil // it joins a full step too, or it would wait for one step of each busy owner
+	case *entry != command.Cost{} && !together.FitsStep():
+		return errDeferred
+	}
+	*entry = together
+	return nil
+}
+
+// isLight reports whether a whole entry of commands with this cost would be one step.
+func isLight(cost command.Cost) bool {
+	return command.Cost{Memory: maxEntryCommands * cost.Memory, Work: maxEntryCommands * cost.Work}.FitsStep()
+}
+
+func tooMuchMemory(needed, limit int64) error {
+	return &contract.CostError{Detail: fmt.Sprintf("this write would take about %d MiB of each node's memory for the "+
+		"data that it stores, rewrites, deletes or returns, and one write may take %d MiB. Change fewer documents at "+
+		"once, divide a large document into several, or raise --memory-limit on all nodes", needed>>20+1, limit>>20)}
+}
+
+// withdraw removes the proposals with a verdict from those in flight, and returns the rest.
+func (p *proposals) withdraw(verdicts map[*proposal]error) []*proposal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// inFlight is empty if the disk hangs or the node stops, and the proposals have been failed meanwhile.
+	for _, pr := range slices.Backward(p.inFlight) {
+		switch err := verdicts[pr]; {
+		case errors.Is(err, errDeferred):
+			pr.state.Store(waiting)
+			p.queue.PushFront(pr.owner, pr)
+		case err != nil:
+			pr.err = err
+			p.finishLocked(pr)
+		}
+	}
+	if p.closed {
+		p.refuseQueued(contract.ErrShutdown)
+	}
+	p.inFlight = slices.DeleteFunc(slices.Clone(p.inFlight), func(pr *proposal) bool { return verdicts[pr] != nil })
+	return p.inFlight
+}
+
+// reserveAndEnqueue waits for the reservation and for room in the process, and then queues a copy of a proposal that
+// holds the reservation.
+func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal, bytes int64) (*proposal, error) {
+	exhausted := &contract.OverloadError{
+		Reason:     contract.MemoryLow,
+		RetryAfter: time.Second,
+		Detail: fmt.Sprintf("this write needs about %d MiB of memory, which did not become free before its deadline; "+
+			"try again, change less at once, or raise --memory-limit", bytes>>20+1),
+	}
+	if p.reservation.Acquire(ctx, first.owner, 1) != nil {
+		return nil, exhausted
+	}
+	for !p.costs.MakeRoom(bytes) {
+		if !contract.Pause(ctx, roomPollInterval) {
+			p.reservation.Release(first.owner, 1)
+			return nil, exhausted
+		}
+	}
+	pr, err := p.prepare(first.command, first.encoded, max(first.ms, p.host.o.Now().UnixMilli()))
+	if err != nil {
+		p.reservation.Release(first.owner, 1)
+		return nil, err
+	}
+	pr.owner = first.owner
+	pr.deadline = first.deadline
+	pr.divisible = first.divisible
+	pr.reserved = true
+	return pr, p.enqueue(pr)
+}
