@@ -229,6 +229,9 @@ func (s *sweep) commitBatch(ctx context.Context, p *page) (done bool, err error)
 		}
 	}
 	err = s.applyBatch(ctx, p.operations)
+	if hasCode(err, wire.CodeDocumentTooLarge) && s.bulk != nil && !s.byIDs {
+		return s.commitBulk(ctx, p) // which is divided as far as the node's memory requires
+	}
 	if hasCode(err, wire.CodeRevisionMismatch) || hasCode(err, wire.CodeNotFound) {
 		return false, nil // a point was changed or deleted since the read, and no operation was applied
 	}

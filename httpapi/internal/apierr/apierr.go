@@ -157,6 +157,9 @@ func Translate(err error) *Error {
 		}
 		return &Error{Code: code, Reason: string(e.Reason), Detail: e.Detail, RetryAfter: e.RetryAfter}
 	}
+	if e, ok := errors.AsType[*contract.CostError](err); ok {
+		return &Error{Code: wire.CodeDocumentTooLarge, Detail: e.Detail}
+	}
 	if e, ok := errors.AsType[*contract.MembershipError](err); ok {
 		code := wire.CodeMembership
 		if e.NotFound {

@@ -24,6 +24,8 @@ type Proposal struct {
 	// stored is a sample of the collection's client-made vectors if the command changes the embedder, and otherwise
 	// nil.
 	stored *Sample
+	// found says that the server has chosen the documents that the command lists, although no filter has.
+	found bool
 	// Vectors says what Submit has done with vectors that it could not simply take.
 	Vectors wire.VectorReport
 }
@@ -125,7 +127,7 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 			w.opts.Metrics.Expired()
 			return nil, contract.ErrExpired
 		}
-		result, err := o.proposeUntilCounted(ctx, p.command)
+		result, err := o.proposeInSteps(ctx, p)
 		w.noteWritten(result.GetIndex())
 		restorePurged(result, p.command)
 		o.record(p.command, result, err)

@@ -3,6 +3,7 @@ package write
 import (
 	"context"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -10,11 +11,9 @@ import (
 // proposeUntilCounted proposes a command, and repeats it while the state machine is counting the documents of one of
 // its owners for a quota. Each attempt advances the count. If ctx ends first, the error says so, and the client's retry
 // continues the count.
-func (o *Operation) proposeUntilCounted(ctx context.Context, cmd *command.Command) (*command.Result, error) {
-	w := o.origin(len(mutationsOf(cmd)))
-	if o.CountAsOne {
-		w.Operations = 1
-	}
+func (o *Operation) proposeUntilCounted(
+	ctx context.Context, w contract.Write, cmd *command.Command,
+) (*command.Result, error) {
 	for {
 		result, err := o.w.node.ProposeFor(ctx, w, cmd)
 		if err != nil || result.GetOutcome() != command.Outcome_USAGE_PENDING || ctx.Err() != nil {

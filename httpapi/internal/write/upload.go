@@ -131,6 +131,8 @@ type upload struct {
 	quotas     map[snippet.Owner]quotaRefusals
 	// overQuota has the documents that a quota has kept out.
 	overQuota []*importer.Document
+	// refusedForCost is set once the leader has refused a step for the memory that it would take.
+	refusedForCost bool
 	// forcedIDs has the ids of the documents for which the file names an owner. It is set only with File.ForceOwner.
 	forcedIDs []snippet.Key
 	// overruled counts the stored documents that have another owner than the uploader.

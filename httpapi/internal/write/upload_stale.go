@@ -255,6 +255,7 @@ func (u *upload) deleteUnchanged(
 		}
 		op := &command.Mutation_DeleteDocuments{DeleteDocuments: deletion}
 		p := NewProposal(u.o.NewBuilder(ctx), &command.Mutation{Collection: u.o.Collection, Op: op})
+		p.found = true
 		p.limitTo(owner)
 		result, err := u.submit(ctx, p)
 		if err == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -231,6 +232,9 @@ func (u *upload) newBatch(ctx context.Context, puts []*importer.Document, delete
 func (u *upload) step(ctx context.Context, p *Proposal) (*command.Result, error) {
 	p.command.Idempotency = cmp.Or(p.command.Idempotency, u.stepKey(p.command))
 	result, err := u.submit(ctx, p)
+	if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly {
+		u.refusedForCost = true
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -287,8 +291,8 @@ func (u *upload) submit(ctx context.Context, p *Proposal) (*command.Result, erro
 // The hash covers the step's documents. If a retry reaches a node that parses the file differently, it fails instead of
 // mixing the steps of two results.
 //
-// Once a quota has refused a document, the sequence also depends on what is stored, which a retry may find changed. So
-// the later steps add their hash instead of their number.
+// Once a step was refused for a quota or for its cost, the sequence also depends on what is stored, which a retry may
+// find changed. So the later steps add their hash instead of their number.
 func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	if u.o.Idempotency == nil {
 		return nil
@@ -308,7 +312,7 @@ func (u *upload) stepKey(cmd *command.Command) *command.Idempotency {
 	}
 	hash := h.Sum(nil)
 	key := u.o.Idempotency.GetKey()
-	if len(u.overQuota) > 0 {
+	if len(u.overQuota) > 0 || u.refusedForCost {
 		u.digests[string(hash)]++ // a file may have the same document twice
 		key = fmt.Sprintf("%s %x %d", key, hash[:8], u.digests[string(hash)])
 	} else if u.steps > 0 {

@@ -14,6 +14,7 @@
 //
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
 // the retry loop of uploads, imports and Qdrant's API, and locks.go the locks with which that API's writes take turns.
+// steps.go divides a change of many documents that is too much for one log entry.
 //
 // # A new field of a document
 //
