@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import httpx
 
 from ._calls import Reply, Send
-from ._interrupt import AbandonedError, make_interruptible, watching_task, watching_thread
+from ._interrupt import AbandonedError, BlockingClient, watching_task, watching_thread
 from ._probes import Watch
 from ._process import PerProcess, new_lock
 
@@ -62,10 +62,10 @@ def _is_loopback(host: str) -> bool:
 _url = lru_cache(maxsize=256)(httpx.URL)  # parsing a URL costs httpx as much as sending the request
 
 
-def request(send: Send, **extensions: Any) -> httpx.Request:
+def request(send: Send) -> httpx.Request:
     timeout = {"read": send.timeout, "write": send.timeout, "pool": send.timeout}
     timeout["connect"] = min(send.timeout, CONNECT_TIMEOUT)
-    extensions["timeout"] = timeout
+    extensions = {"timeout": timeout}
     return httpx.Request(send.method, _url(send.url), headers=send.headers, content=send.body, extensions=extensions)
 
 
@@ -108,8 +108,8 @@ class Connections:
     """A Pool for each process."""
 
     def __init__(self, **options: Any) -> None:
-        self._pool: PerProcess[Pool[httpx.Client]] = PerProcess(lambda: Pool(partial(httpx.Client, **options)))
-        self._for_probes = PerProcess(partial(httpx.Client, **options))
+        self._pool: PerProcess[Pool[httpx.Client]] = PerProcess(lambda: Pool(partial(BlockingClient, **options)))
+        self._for_probes = PerProcess(partial(BlockingClient, **options))
 
     def attempt(self, send: Send) -> Reply:
         pool = self._pool.get()
@@ -120,7 +120,7 @@ class Connections:
                 reader,
                 Watch(send.route, self._for_probes.get()) as watch,
                 watching_thread(watch),
-                closing(self.send(request(send, trace=make_interruptible), stream=True)) as response,
+                closing(self.send(request(send), stream=True)) as response,
             ):
                 reader.begin(response)
                 for part in response.iter_bytes():
@@ -145,7 +145,7 @@ class AsyncConnections:
     def __init__(self, **options: Any) -> None:
         self._options = options
         self._pools: PerProcess[dict[AbstractEventLoop, Pool[httpx.AsyncClient]]] = PerProcess(dict)
-        self._for_probes = PerProcess(partial(httpx.Client, **options))
+        self._for_probes = PerProcess(partial(BlockingClient, **options))
 
     def _pool(self) -> Pool[httpx.AsyncClient]:
         loop, pools = get_running_loop(), self._pools.get()
@@ -177,7 +177,7 @@ class AsyncConnections:
     async def aclose(self) -> None:
         self._for_probes.get().close()
         # Replace the closed probe client, because other event loops may still be making calls.
-        self._for_probes = PerProcess(partial(httpx.Client, **self._options))
+        self._for_probes = PerProcess(partial(BlockingClient, **self._options))
         await self._pool().client.aclose()
 
 

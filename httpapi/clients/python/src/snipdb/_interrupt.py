@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import ssl
+import weakref
 from asyncio import TimerHandle, get_running_loop
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
-from socket import socket
 from typing import Any, TypeVar
 
 import anyio  # anyio and httpcore are installed as dependencies of httpx
@@ -16,6 +16,7 @@ import httpcore
 import httpx
 
 from ._probes import Watch
+from ._sockets import GuardedSocket
 
 T = TypeVar("T")
 
@@ -52,7 +53,7 @@ def watching_task(watch: Watch) -> Iterator[None]:
 
 @contextmanager
 def watching_thread(watch: Watch) -> Iterator[None]:
-    """Like watching_task, for blocking requests. They must have make_interruptible as their httpx trace extension."""
+    """Like watching_task, for blocking requests. They must be sent by a BlockingClient."""
     token = _watch.set(watch)
     try:
         yield
@@ -60,37 +61,60 @@ def watching_thread(watch: Watch) -> Iterator[None]:
         _watch.reset(token)
 
 
-def make_interruptible(event: str, info: dict[str, Any]) -> None:
-    """Patch each new connection to block only briefly at a time, and to check the Watch in between.
+class BlockingClient(httpx.Client):
+    """An httpx client whose requests a Watch can interrupt, and whose connections any thread may close."""
+
+    def send(self, request: httpx.Request, **options: Any) -> httpx.Response:
+        request.extensions["trace"] = self._trace
+        return super().send(request, **options)
+
+    def _trace(self, event: str, info: dict[str, Any]) -> None:
+        if not event.endswith(("connect_tcp.complete", "start_tls.complete")):
+            return
+        stream = info["return_value"]
+        _patch(stream)
+        if self.is_closed:  # httpx doesn't close the connections that it is still opening
+            stream.close()
+
+
+def _patch(stream: Any) -> None:
+    """Make a new connection use a GuardedSocket, block only briefly at a time, and check the Watch in between.
 
     This is needed because httpx has no way to cancel a blocking request.
     """
-    if not event.endswith(("connect_tcp.complete", "start_tls.complete")):
-        return
-    stream = info["return_value"]
+    sock = GuardedSocket(stream.get_extra_info("socket"))
+
+    def guarded(method: str) -> Callable[..., Any]:
+        # A reference cycle would keep the socket of a dropped client open until the next garbage collection.
+        return partial(sock.run, getattr(type(stream), method), weakref.proxy(stream))
+
+    stream.close = sock.close
+    stream.start_tls = guarded("start_tls")
     if isinstance(stream.get_extra_info("ssl_object"), ssl.SSLObject):
         # This is TLS tunnelled through a proxy's TLS. Using the socket directly would bypass the inner encryption.
+        stream.read = guarded("read")
+        stream.write = guarded("write")
         return
     # The replacements use the socket directly. The stream's own write can't be resumed after a timeout, because it
     # doesn't say how much it has sent.
-    stream.read = partial(_read, stream.get_extra_info("socket"))
-    stream.write = partial(_write, stream.get_extra_info("socket"))
+    stream.read = partial(_read, sock)
+    stream.write = partial(_write, sock)
 
 
-def _read(sock: socket, max_bytes: int, timeout: float | None = None) -> bytes:
+def _read(sock: GuardedSocket, max_bytes: int, timeout: float | None = None) -> bytes:
     try:
-        return _in_slices(sock, partial(sock.recv, max_bytes), timeout)
+        return _in_slices(partial(sock.recv, max_bytes), timeout)
     except TimeoutError as error:
         raise httpcore.ReadTimeout(error) from error
     except OSError as error:
         raise httpcore.ReadError(error) from error
 
 
-def _write(sock: socket, buffer: bytes, timeout: float | None = None) -> None:
+def _write(sock: GuardedSocket, buffer: bytes, timeout: float | None = None) -> None:
     rest = memoryview(buffer)
     try:
         while rest:
-            sent = _in_slices(sock, partial(sock.send, rest), timeout)
+            sent = _in_slices(partial(sock.send, rest), timeout)
             rest = rest[sent:]
     except TimeoutError as error:
         raise httpcore.WriteTimeout(error) from error
@@ -98,14 +122,12 @@ def _write(sock: socket, buffer: bytes, timeout: float | None = None) -> None:
         raise httpcore.WriteError(error) from error
 
 
-def _in_slices(sock: socket, operation: Callable[[], T], timeout: float | None) -> T:
+def _in_slices(operation: Callable[[float | None], T], timeout: float | None) -> T:
     watch = _watch.get()
     while watch and timeout and timeout > watch.interval:
-        sock.settimeout(watch.interval)
         with suppress(TimeoutError):
-            return operation()
+            return operation(watch.interval)
         if watch.should_leave():
             raise AbandonedError
         timeout -= watch.interval
-    sock.settimeout(timeout)
-    return operation()
+    return operation(timeout)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
+from contextvars import Context
 from threading import Thread
 from time import monotonic
 from typing import Any
@@ -61,12 +62,15 @@ class Watch:
         """Probe in daemon threads, which keep no process alive, and don't depend on an event loop."""
         for node in nodes:
             with suppress(RuntimeError):  # the interpreter is shutting down, or allows no more threads
-                Thread(target=self._probe, args=[node], name="snipdb-probe", daemon=True).start()
+                # A thread may inherit its starter's context, in which this Watch would interrupt the probe too.
+                Thread(target=Context().run, args=[self._probe, node], name="snipdb-probe", daemon=True).start()
 
     def _probe(self, node: Node) -> None:
         consistency = {name: value for name, value in self._route.query.items() if name in CONSISTENCY}
         with suppress(RuntimeError):  # the client has been closed
-            self._route.nodes.probed(node, self._measure(node, consistency))
+            result = self._measure(node, consistency)
+            if not self._http.is_closed:  # a probe that close() has cut off says nothing about the node
+                self._route.nodes.probed(node, result)
 
     def _measure(self, node: Node, consistency: dict[str, Any]) -> float:
         """Measure how long a node takes to become ready for a read with the given consistency.
