@@ -29,7 +29,7 @@ const waitEndedEarly = "the write is stored, but the wait for its vectors has en
 // callAndWait is like call, for a write with WaitEmbedded. The parameter in is the request's body. The write is already
 // stored when polling begins, so a failed poll causes a warning instead of an error.
 func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
-	w := &vectorWait{client: c, write: r, began: time.Now(), newTexts: newTexts(in)}
+	w := &vectorWait{client: c, write: r, began: time.Now(), keepsTitles: keepsTitles(in)}
 	out, header, meta, err := callWithHeader[T](ctx, c, r)
 	if err != nil || meta.Status != http.StatusAccepted || strings.Contains(meta.Warning, "has no embedder") {
 		return out, meta, err
@@ -53,22 +53,40 @@ type vectorWait struct {
 	write    *request
 	began    time.Time
 	portions []*portion
-	// newTexts is how many texts the write has added or changed in an existing document. It is 0 if the number is
-	// unknown or the write stores whole documents. All texts then count as new.
-	newTexts int
+	// keepsTitles is set if the write can't change a document's title.
+	keepsTitles bool
+	// revision is that of the write, or 0 if its result has none.
+	revision uint64
 }
 
-// newTexts returns vectorWait.newTexts for the body of a write.
-func newTexts(in any) int {
+// keepsTitles returns vectorWait.keepsTitles for the body of a write.
+func keepsTitles(in any) bool {
 	switch in := in.(type) {
-	case wire.SnippetInput, wire.SnippetPatch:
-		return 1
-	case wire.SnippetsInput:
-		if !in.Split { // only the node knows how many texts a split makes
-			return len(in.Snippets)
+	case wire.SnippetInput, wire.SnippetPatch, wire.SnippetsInput:
+		return true
+	case wire.BatchInput:
+		return !slices.ContainsFunc(in.Operations, func(op wire.Operation) bool {
+			return op.Doc != nil || op.Patch != nil && op.Patch.Title != nil
+		})
+	}
+	return false
+}
+
+// missingAfterWrite returns how many of a document's texts lacked a vector right after the write. A text with an
+// earlier revision than the write's has kept the vector that it had, unless the title is new. A new title changes no
+// text's revision, but shows in earlier texts that lack their vectors.
+func (w *vectorWait) missingAfterWrite(doc *wire.Document) int {
+	kept := 0
+	for _, s := range doc.Snippets {
+		isEarlier := s.Revision < cmp.Or(w.revision, doc.Revision)
+		switch {
+		case isEarlier && s.Embedded:
+			kept++
+		case isEarlier && !w.keepsTitles && doc.Title != "":
+			return len(doc.Snippets)
 		}
 	}
-	return 0
+	return len(doc.Snippets) - kept
 }
 
 // portion is a group of documents with the same owner, which are polled together.
@@ -111,6 +129,7 @@ func (w *vectorWait) addWritten(in, out any) bool {
 	}
 	switch out := out.(type) {
 	case *wire.Document:
+		w.revision = out.Revision
 		w.add(out.Owner, out.ID)
 	case *wire.RememberResult:
 		w.add(out.Owner, out.ID)
@@ -225,21 +244,21 @@ func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ err
 	if err != nil {
 		return false, err
 	}
-	var texts, missing int
+	var missingAtFirst, missing int
 	p.ids = nil
 	for _, doc := range docs {
-		texts += len(doc.Snippets)
+		missingAtFirst += w.missingAfterWrite(&doc)
 		pending := slices.DeleteFunc(doc.Snippets, func(s wire.Snippet) bool { return s.Embedded })
 		missing += len(pending)
 		if len(pending) > 0 {
 			p.add(doc.ID)
 		}
 	}
-	// The first poll has no earlier count to compare with. It compares with the number of new texts, so that vectors
-	// from before the write don't count as progress.
+	// The first poll has no earlier count to compare with. It compares with what the write left missing, so that
+	// vectors from before the write don't count as progress.
 	if p.missing == 0 {
 		p.missing = missing
-		return missing < cmp.Or(w.newTexts, texts), nil
+		return missing < missingAtFirst, nil
 	}
 	before := p.missing
 	p.missing = min(before, missing)

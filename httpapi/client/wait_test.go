@@ -15,8 +15,8 @@ import (
 // slowEmbedder simulates a node with one document of 20 texts. Every 5 seconds, one more text gets its vector.
 type slowEmbedder struct {
 	began time.Time
-	// old is how many texts have a vector before the write.
-	old int
+	// earlier is how many texts the document had before the write. old of them have a vector when it is first read.
+	earlier, old int
 	// stopsAfter is how many further texts ever get a vector.
 	stopsAfter int
 	// warning comes with the response to the write.
@@ -25,9 +25,13 @@ type slowEmbedder struct {
 
 func (e slowEmbedder) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	doc := wire.Document{ID: "a", Snippets: make([]wire.Snippet, 20)}
-	for i := range e.old + min(int(time.Since(e.began)/(5*time.Second)), e.stopsAfter) {
-		doc.Snippets[i].Embedded = true
+	doc := wire.Document{ID: "a", Title: "Chat", Revision: 7, Snippets: make([]wire.Snippet, 20)}
+	embedded := e.old + min(int(time.Since(e.began)/(5*time.Second)), e.stopsAfter)
+	for i := range doc.Snippets {
+		doc.Snippets[i] = wire.Snippet{Embedded: i < embedded, Revision: doc.Revision}
+		if i < e.earlier {
+			doc.Snippets[i].Revision--
+		}
 	}
 	var body any = wire.DocumentList{Items: []wire.Document{doc}}
 	if r.Method != http.MethodGet {
@@ -81,21 +85,43 @@ func TestAWaitForVectorsLastsWhileTheyMakeProgress(t *testing.T) {
 	}
 }
 
-func TestOldVectorsAreNoProgressOfAnAppend(t *testing.T) {
-	for node, seconds := range map[slowEmbedder]float64{{old: 19}: 10, {old: 10, stopsAfter: 10}: 50} {
+func TestVectorsFromBeforeAWriteAreNoProgress(t *testing.T) {
+	texts := []wire.SnippetInput{{Content: "new"}}
+	added := wire.SnippetsInput{Snippets: texts}
+	batch := wire.BatchInput{Operations: []wire.Operation{{Op: "append_snippets", ID: "a", Snippets: texts}}}
+	for _, tt := range []struct {
+		name    string
+		write   any
+		node    slowEmbedder
+		seconds float64
+	}{
+		{"an append", added, slowEmbedder{earlier: 19, old: 19}, 10},
+		{"an append with progress", added, slowEmbedder{earlier: 10, old: 10, stopsAfter: 10}, 50},
+		{"a second append", added, slowEmbedder{earlier: 19, old: 18}, 10},
+		{"a split append", wire.SnippetsInput{Snippets: texts, Split: true}, slowEmbedder{earlier: 15, old: 15}, 10},
+		{"a batch of appends", batch, slowEmbedder{earlier: 19, old: 18}, 10},
+		{"a put that adds a text", wire.DocumentInput{}, slowEmbedder{earlier: 19, old: 19}, 10},
+		{"a put with a new title", wire.DocumentInput{}, slowEmbedder{earlier: 20, old: 1}, 30},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			node.began = time.Now()
+			tt.node.began = time.Now()
 			cl, err := New([]string{"node.invalid"}, Options{
-				HTTPClient: &http.Client{Transport: node}, OnWarning: func(string) {},
+				HTTPClient: &http.Client{Transport: tt.node}, OnWarning: func(string) {},
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer cl.Close()
-			in := wire.SnippetsInput{Snippets: []wire.SnippetInput{{Content: "new"}}}
-			_, _, err = cl.AppendSnippets(t.Context(), "c", "a", in, WaitEmbedded())
-			if took := time.Since(node.began).Seconds(); err != nil || took < seconds || took > seconds+2 {
-				t.Errorf("with %d old vectors, the call took %g s, want %g: %v", node.old, took, seconds, err)
+			switch in := tt.write.(type) {
+			case wire.SnippetsInput:
+				_, _, err = cl.AppendSnippets(t.Context(), "c", "a", in, WaitEmbedded())
+			case wire.BatchInput:
+				_, _, err = cl.Batch(t.Context(), "c", in.Operations, WaitEmbedded())
+			case wire.DocumentInput:
+				_, _, err = cl.PutDocument(t.Context(), "c", "a", in, WaitEmbedded())
+			}
+			if took := time.Since(tt.node.began).Seconds(); err != nil || took < tt.seconds || took > tt.seconds+2 {
+				t.Errorf("%s took %g s, want %g: %v", tt.name, took, tt.seconds, err)
 			}
 		})
 	}

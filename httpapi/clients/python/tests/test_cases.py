@@ -287,6 +287,7 @@ WAITING: dict[str, Callable[[Any, Path], object]] = {
     "put_file": lambda notes, folder: notes.put_file(folder / "n1", wait="embedded"),
     "put_folder": lambda notes, folder: notes.put_folder(folder, wait="embedded"),
     "batch": lambda notes, _: notes.batch([{"op": "put", "id": "n1", "text": "text"}], wait="embedded"),
+    "batch of appends": lambda notes, _: notes.batch([{"op": "append", "id": "n1", "text": "text"}], wait="embedded"),
     "remember": lambda notes, _: notes.remember("text"),
 }
 
@@ -324,6 +325,41 @@ def test_a_wait_follows_the_progress(
     WAITING[call](db.collection("notes"), tmp_path)
     assert nodes.now - begin == pytest.approx(seconds, abs=2)
     assert sum("ended early" in str(warning.message) for warning in recwarn) == warnings
+
+
+@pytest.mark.parametrize(
+    ("call", "title", "earlier", "seconds"),
+    [
+        *((call, "Chat", [True, True], 30) for call in ("put", "append", "put_file", "batch", "remember")),
+        ("append", "Chat", [True, False], 30),
+        ("batch of appends", "Chat", [True, False], 30),
+        ("put", "", [True, False], 30),
+        ("put", "A new title, under which one text has been embedded again", [True, False], 60),
+    ],
+)
+@pytest.mark.filterwarnings("ignore:.*ended early")
+def test_vectors_from_before_a_write_are_no_progress(
+    *, call: str, title: str, earlier: list[bool], seconds: int, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    """The write adds a text that never gets its vector. `earlier` says which of the other texts have one."""
+    nodes = Nodes()
+    use_clock(nodes, monkeypatch)
+    begin = nodes.now
+    result = {"id": "n1", "title": title, "revision": 7, "status": 200, "results": []}
+    result |= {"documents": 1, "snippets": 0, "ids": ["n1"]}
+    texts = [{"embedded": embedded, "revision": 6} for embedded in earlier] + [{"embedded": False, "revision": 7}]
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.method == "GET":
+            return httpx.Response(200, json={"items": [result | {"snippets": texts}]})
+        nodes.now += request.extensions["timeout"]["read"] * 0.9
+        return httpx.Response(202, json=result)
+
+    (tmp_path / "n1").write_text("text")
+    db = snipdb.Client(NODES[0])
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    WAITING[call](db.collection("notes"), tmp_path)
+    assert nodes.now - begin == pytest.approx(seconds, abs=2)
 
 
 def test_a_file_waits_for_longer_than_a_node_does(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -11,15 +11,19 @@ class VectorWait {
     #call;
     #began = performance.now();
     #gaveUp = false;
-    constructor(scope, { timeout = scope.ownTimeout, signal }) {
+    #keepsTitles;
+    #revision = 0;
+    constructor(scope, { timeout = scope.ownTimeout, signal }, { keepsTitles = false } = {}) {
         this.#scope = scope;
+        this.#keepsTitles = keepsTitles;
         this.#call = { timeout, signal };
     }
-    async after({ status, headers }, written) {
+    async after({ status, headers, body }, written) {
         if (status !== 202)
             return true;
         if (headers.get("X-Snipdb-Warning")?.includes("has no embedder"))
             return false;
+        this.#revision = body.revision ?? 0;
         return await this.#follow(written).catch((error) => this.#giveUp(error));
     }
     async poll(written) {
@@ -55,7 +59,7 @@ class VectorWait {
             const began = performance.now();
             let isStalled = began - progressed >= stallTimeout;
             for (const portion of portions) {
-                if (await hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion, this.#call)) {
+                if (await this.#hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion)) {
                     progressed = performance.now();
                     isStalled = false;
                 }
@@ -76,6 +80,22 @@ class VectorWait {
             }
         }
         return true;
+    }
+    async #hasAdvanced(scope, portion) {
+        const docs = await scope.getMany(portion.ids, this.#call);
+        const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
+        const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
+        const missing = own.flatMap(({ id, snippets }) => snippets.filter(({ embedded }) => !embedded).map(() => id));
+        const before = portion.missing ?? own.reduce((sum, doc) => sum + this.#missingAfterWrite(doc), 0);
+        portion.ids = [...new Set(missing)];
+        portion.missing = Math.min(before, missing.length);
+        return missing.length < before;
+    }
+    #missingAfterWrite({ title, revision, snippets }) {
+        const earlier = snippets.filter((text) => text.revision < (this.#revision || revision));
+        const kept = earlier.filter(({ embedded }) => embedded).length;
+        const mayBeRetitled = !this.#keepsTitles && title !== "" && kept < earlier.length;
+        return mayBeRetitled ? snippets.length : snippets.length - kept;
     }
     #advanceSession() {
         const query = new URLSearchParams({ limit: "1" });
@@ -105,15 +125,4 @@ function portionsOf(written) {
     }
     const groups = [...byOwner.values()];
     return groups.flatMap(({ owner, ids }) => (0, scope_js_1.inURLs)(ids).map((query) => ({ owner, ids: query.getAll("id") })));
-}
-async function hasAdvanced(scope, portion, options) {
-    const docs = await scope.getMany(portion.ids, options);
-    const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
-    const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
-    const texts = own.flatMap(({ id, snippets }) => snippets.map(({ embedded }) => ({ id, embedded })));
-    const missing = texts.filter(({ embedded }) => !embedded);
-    const before = portion.missing ?? texts.length;
-    portion.ids = [...new Set(missing.map(({ id }) => id))];
-    portion.missing = Math.min(before, missing.length);
-    return missing.length < before;
 }

@@ -25,13 +25,17 @@ export class VectorWait {
   #call;
   #began = performance.now();
   #gaveUp = false;
+  #keepsTitles;
+  #revision = 0; // of the write, if its response has one
 
   /**
    * @param {Scope} scope
    * @param {CallOptions} options
+   * @param {{ keepsTitles?: boolean }} [write] keepsTitles says that the write can't change a document's title
    */
-  constructor(scope, { timeout = scope.ownTimeout, signal }) {
+  constructor(scope, { timeout = scope.ownTimeout, signal }, { keepsTitles = false } = {}) {
     this.#scope = scope;
+    this.#keepsTitles = keepsTitles;
     this.#call = { timeout, signal };
   }
 
@@ -42,10 +46,11 @@ export class VectorWait {
    * @param {Reply} reply
    * @param {OwnerIDs[]} written
    */
-  async after({ status, headers }, written) {
+  async after({ status, headers, body }, written) {
     if (status !== 202) return true;
     // No vectors will come without an embedder. The caller has already been shown the node's warning.
     if (headers.get("X-Snipdb-Warning")?.includes("has no embedder")) return false;
+    this.#revision = body.revision ?? 0;
     return await this.#follow(written).catch((error) => this.#giveUp(error));
   }
 
@@ -100,7 +105,7 @@ export class VectorWait {
       const began = performance.now();
       let isStalled = began - progressed >= stallTimeout;
       for (const portion of portions) {
-        if (await hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion, this.#call)) {
+        if (await this.#hasAdvanced(this.#scope.forOwner(portion.owner).until(deadline), portion)) {
           progressed = performance.now();
           isStalled = false;
         }
@@ -123,6 +128,40 @@ export class VectorWait {
       }
     }
     return true;
+  }
+
+  /**
+   * Removes the fully embedded documents from a portion, and reports whether any new vectors have arrived.
+   *
+   * @param {Scope} scope
+   * @param {Portion} portion
+   */
+  async #hasAdvanced(scope, portion) {
+    const docs = await scope.getMany(portion.ids, this.#call);
+    // If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
+    // documents if there is an ownerless one, because that is the one that was written.
+    const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
+    const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
+    const missing = own.flatMap(({ id, snippets }) => snippets.filter(({ embedded }) => !embedded).map(() => id));
+    // The first poll has no earlier count to compare with, so it works out how many vectors the write left missing.
+    const before = portion.missing ?? own.reduce((sum, doc) => sum + this.#missingAfterWrite(doc), 0);
+    portion.ids = [...new Set(missing)];
+    portion.missing = Math.min(before, missing.length);
+    return missing.length < before;
+  }
+
+  /**
+   * Returns how many of a document's texts lacked a vector right after the write. A text with an earlier revision than
+   * the write's has kept the vector that it had, unless the title is new. A new title changes no text's revision, but
+   * shows in earlier texts that lack their vectors.
+   *
+   * @param {{ title: string, revision: number, snippets: { revision: number, embedded: boolean }[] }} doc
+   */
+  #missingAfterWrite({ title, revision, snippets }) {
+    const earlier = snippets.filter((text) => text.revision < (this.#revision || revision));
+    const kept = earlier.filter(({ embedded }) => embedded).length;
+    const mayBeRetitled = !this.#keepsTitles && title !== "" && kept < earlier.length;
+    return mayBeRetitled ? snippets.length : snippets.length - kept;
   }
 
   /** Advances the session to the newest log index, so that later reads see the vectors even on a lagging node. */
@@ -167,25 +206,4 @@ function portionsOf(written) {
   }
   const groups = [...byOwner.values()];
   return groups.flatMap(({ owner, ids }) => inURLs(ids).map((query) => ({ owner, ids: query.getAll("id") })));
-}
-
-/**
- * Removes the fully embedded documents from a portion, and reports whether any new vectors have arrived.
- *
- * @param {Scope} scope
- * @param {Portion} portion
- * @param {CallOptions} options
- */
-async function hasAdvanced(scope, portion, options) {
-  const docs = await scope.getMany(portion.ids, options);
-  // If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
-  // documents if there is an ownerless one, because that is the one that was written.
-  const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
-  const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
-  const texts = own.flatMap(({ id, snippets }) => snippets.map(({ embedded }) => ({ id, embedded })));
-  const missing = texts.filter(({ embedded }) => !embedded);
-  const before = portion.missing ?? texts.length;
-  portion.ids = [...new Set(missing.map(({ id }) => id))];
-  portion.missing = Math.min(before, missing.length);
-  return missing.length < before;
 }

@@ -108,6 +108,30 @@ for (const [call, args] of Object.entries(waiting)) {
   });
 }
 
+test("vectors from before a write are no progress", async (t) => {
+  t.mock.method(console, "warn", () => {});
+  // The write adds a text that never gets its vector. `earlier` says which of the other texts have one.
+  for (const { call, args = waiting[call], title = "Chat", earlier = [true, true], ends = 30 } of [
+    ...["put", "append", "putFile", "batch", "remember"].map((name) => ({ call: name })),
+    { call: "append", earlier: [true, false] },
+    { call: "batch", args: [[{ op: "append", id: "n1", content: "text" }]], earlier: [true, false] },
+    { call: "put", title: "", earlier: [true, false] },
+    { call: "put", title: "A new title, under which one text is embedded again", earlier: [true, false], ends: 60 },
+  ]) {
+    const result = { id: "n1", title, revision: 7, results: [], documents: 1, ids: ["n1"] };
+    const snippets = [...earlier.map((embedded) => ({ embedded, revision: 6 })), { embedded: false, revision: 7 }];
+    const fetch = async (url, { method }) => {
+      if (method === "GET") return json(200, { items: [{ ...result, snippets }] });
+      await new Promise((resolve) => setTimeout(resolve, parseInt(new URL(url).searchParams.get("timeout"))));
+      return json(202, result);
+    };
+    const began = seconds();
+    const notes = new Snipdb({ endpoints: "http://n1:8001", fetch }).collection("notes");
+    await run(notes[call](...args, { wait: "embedded" }));
+    assert.ok(Math.abs(seconds() - began - ends) <= 2, `${call} took ${seconds() - began} s, not ${ends}`);
+  }
+});
+
 test("a file waits for longer than a node does", async (t) => {
   const warn = t.mock.method(console, "warn", () => {});
   const stored = { documents: 1, snippets: 1, ids: ["a.md"], failed: 0 };

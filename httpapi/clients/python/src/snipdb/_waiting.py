@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import json
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 from time import monotonic
-from typing import TypeAlias
+from typing import Any, TypeAlias
 
 from ._calls import Reply, Request, Sleep, Steps
 from ._cluster import warn
@@ -38,8 +39,10 @@ class VectorWait:
     gives up once no new vector has arrived for the length of the default timeout.
     """
 
-    def __init__(self, scope: Scope) -> None:
+    def __init__(self, scope: Scope, *, keeps_titles: bool = False) -> None:
         self._scope = scope
+        self._keeps_titles = keeps_titles
+        self._revision = 0  # of the write, if its response has one
         self._began = monotonic()
         self._gave_up = False
 
@@ -53,6 +56,7 @@ class VectorWait:
         # No vectors will come without an embedder. The caller has already been shown the node's warning.
         if "has no embedder" in reply.headers.get("x-snipdb-warning", ""):
             return False
+        self._revision = json.loads(reply.body).get("revision", 0)
         return (yield from self._wait(written))
 
     def poll(self, written: Iterable[OwnerIds]) -> Steps[bool]:
@@ -97,7 +101,7 @@ class VectorWait:
             is_stalled = began - progressed >= cluster.timeout
             for portion in portions:
                 scope = self._scope.for_owner(portion.owner).until(deadline)
-                if (yield from _has_advanced(scope, portion)):
+                if (yield from self._has_advanced(scope, portion)):
                     progressed = monotonic()
                     is_stalled = False
                 # A round normally stops at the first unfinished portion. Only when the wait is about to give up does it
@@ -118,27 +122,38 @@ class VectorWait:
                 pause = min(1.25 * pause, MAX_PAUSE)
         return True
 
+    def _has_advanced(self, scope: Scope, portion: _Portion) -> Steps[bool]:
+        """Remove the fully embedded documents from a portion, and report whether any new vectors have arrived."""
+        docs = yield from scope._read_many(portion.ids, {"with_snippets": "true"})
+        # If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore
+        # those documents if there is an ownerless one, because that is the one that was written.
+        ownerless = {doc["id"] for doc in docs if not doc.get("owner")}
+        own = [doc for doc in docs if not doc.get("owner") or doc["id"] not in ownerless]
+        missing = [doc["id"] for doc in own for text in doc.get("snippets", ()) if not text["embedded"]]
+        # The first poll has no earlier count to compare with, so it works out how many vectors the write left missing.
+        before = sum(map(self._missing_after_write, own)) if portion.missing is None else portion.missing
+        portion.ids = [*dict.fromkeys(missing)]
+        portion.missing = min(before, len(missing))
+        return len(missing) < before
+
+    def _missing_after_write(self, doc: dict[str, Any]) -> int:
+        """Return how many of a document's texts lacked a vector right after the write.
+
+        A text with an earlier revision than the write's has kept the vector that it had, unless the title is new. A new
+        title changes no text's revision, but shows in earlier texts that lack their vectors.
+        """
+        texts = doc.get("snippets", ())
+        revision = self._revision or doc["revision"]
+        earlier = [text["embedded"] for text in texts if text.get("revision", revision) < revision]
+        may_be_retitled = not self._keeps_titles and doc.get("title") and not all(earlier)
+        return len(texts) if may_be_retitled else len(texts) - earlier.count(True)
+
     def _warn(self, reason: str) -> bool:
         warn(
             f'the texts are stored in "{self._scope.name}", but the wait for their vectors has ended early: {reason}. '
             "A search by meaning misses a text until it is embedded; info() shows the embedder's progress"
         )
         return False
-
-
-def _has_advanced(scope: Scope, portion: _Portion) -> Steps[bool]:
-    """Remove the fully embedded documents from a portion, and report whether any new vectors have arrived."""
-    docs = yield from scope._read_many(portion.ids, {"with_snippets": "true"})
-    # If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
-    # documents if there is an ownerless one, because that is the one that was written.
-    ownerless = {doc["id"] for doc in docs if not doc.get("owner")}
-    own = [doc for doc in docs if not doc.get("owner") or doc["id"] not in ownerless]
-    texts = [(doc["id"], snippet["embedded"]) for doc in own for snippet in doc.get("snippets", ())]
-    missing = [id for id, embedded in texts if not embedded]
-    before = len(texts) if portion.missing is None else portion.missing
-    portion.ids = [*dict.fromkeys(missing)]
-    portion.missing = min(before, len(missing))
-    return len(missing) < before
 
 
 def _advance_session(scope: Scope) -> Steps[None]:
