@@ -39,6 +39,8 @@ type Job struct {
 	Progress func(line func(elapsed time.Duration) string) (stop func())
 	// LastRefusal returns when a node last responded with an error that Client retries. Progress needs it.
 	LastRefusal func() time.Time
+	// SampleTimeout is how long the import waits for the model to embed its sample. 0 means defaultSampleTimeout.
+	SampleTimeout time.Duration
 
 	quota *wire.Quota // to set after the documents: see importQuota
 	// hasEmbedder is true if the collection exists and has an embedder. mayGetEmbedder is true if the collection is
@@ -46,8 +48,8 @@ type Job struct {
 	hasEmbedder, mayGetEmbedder bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
-	// models is set by collectionOptions.
-	models modelHistory
+	// comparesModels is set by collectionOptions if the import must check an embedder's vectors: see oldvectors.go.
+	comparesModels bool
 }
 
 // Configure gives the collection the settings of the flags, and of an export.
@@ -192,7 +194,7 @@ func (j *Job) collection(o importer.Options) collection {
 
 func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
 	r := &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
-	r.models = j.models
+	r.models = j.newModelCheck()
 	r.loader = loader.New(r, o)
 	return r
 }
@@ -222,12 +224,6 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 		o.Dimension = settings.Dimension
 	}
 	j.hasEmbedder = err == nil && settings.Embedder != ""
-	j.models = modelHistory{}
-	if j.hasEmbedder && !ownersToken { // the nodes never accept an embedder's vector from an owner's token
-		j.models.created = settings.CreatedAt.Time
-		j.models.changed = settings.UpdatedAt.Time
-		j.models.distrustsOlder = j.OnlyMissing
-	}
 	mayHaveModel := j.hasEmbedder || remote.IsMissing(err) || remote.IsForbidden(err)
 	j.mayGetEmbedder = false
 	window := 0
@@ -250,6 +246,8 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	if !j.HasWindow {
 		o.Window = window
 	}
+	// The nodes never accept an embedder's vector from an owner's token.
+	j.comparesModels = (j.hasEmbedder || j.mayGetEmbedder) && !ownersToken
 	times, err := j.savedTimes(ctx)
 	o.SavedAt = times.Of
 	return o, err

@@ -122,11 +122,13 @@ func (w *missingWriter) sendGroup(ctx context.Context, group []sentDocument) err
 		}
 		return nil
 	}
-	missing, err = w.storeSample(ctx, missing)
-	if err != nil {
-		return fmt.Errorf("%w; repeat the command to store the rest", err)
-	}
 	for docs := range slices.Chunk(missing, parallelPuts) {
+		for _, doc := range docs {
+			whole := doc.Whole()
+			if err := w.checkModels(ctx, &whole); err != nil {
+				return err
+			}
+		}
 		errs := make([]error, len(docs))
 		var puts sync.WaitGroup
 		for i := range docs {

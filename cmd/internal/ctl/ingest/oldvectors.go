@@ -1,46 +1,64 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A node embeds a text again if its exported vector names a different model than the collection uses. But a model
-// server may have been given new weights under the same name, which the node can't detect. So the import decides
-// whether to keep a document's vectors, by the time at which the document was created:
+// server may have been given new weights under the same name, which the node can't detect. So before an import stores
+// the first vector of a model, it has that vector's text embedded as a sample. If the two vectors differ, it leaves out
+// all vectors of that model, and the embedder makes new ones. If the model can't be asked, it keeps them and warns.
 //
-//   - After the collection's last update, which is a reembed or any PUT of its settings: the vectors are kept.
-//   - Between the collection's creation and its last update: the vectors are left out, and the embedder makes new ones.
-//   - Before the collection's creation: the times prove nothing. A plain import trusts the model's name. An undo
-//     (--only-missing) has one document embedded again as a sample. If the sample gets the vector that it has in the
-//     export, the other documents keep their vectors.
-//
-// A client's own vectors are never left out.
+// The sample is a temporary document. /v1/embeddings is off for most model servers, and a search adds the query's
+// prefix. An imported document can't be the sample either: a put keeps the stored vector of an unchanged text, so the
+// model might not be asked, and the document's other vectors couldn't be taken back.
 
 const (
-	// sampleTimeout is how long an import with --only-missing waits for its sample document to be embedded.
-	sampleTimeout = 20 * time.Second
+	// samplePrefix begins the id of a sample.
+	samplePrefix = "_import-sample-"
+	// sampleLifetime is when a sample expires if the import can't delete it. It allows for a client's slow clock.
+	sampleLifetime       = time.Hour
+	defaultSampleTimeout = 20 * time.Second
+	// sampleDeleteTimeout bounds the deletion of a sample, which goes on after an interrupt.
+	sampleDeleteTimeout = 5 * time.Second
 	// sameModelCosine is the least cosine similarity of two vectors that one model makes of one text. It is below 1,
 	// because the results of a model server vary with its hardware and its batches.
 	sameModelCosine = 0.999
 )
 
-// modelHistory decides which vectors of an export may be from before a change of model. Its zero value, which is for a
-// collection without an embedder, keeps all vectors.
-type modelHistory struct {
-	// created is when the collection was created, and changed is when its settings were last updated.
-	created, changed time.Time
-	// distrustsOlder is set if the documents that are older than the collection are embedded again.
-	distrustsOlder bool
-	sampled        bool
+// modelCheck is what an import knows about the models of an export's vectors. Its zero value keeps all vectors.
+type modelCheck struct {
+	// maySample is false if the collection can't have an embedder, or once the model has failed to respond.
+	maySample bool
+	timeout   time.Duration
+	// isOutdated has the result for each model that has been checked, by the name that the export gives it.
+	isOutdated map[string]bool
+}
+
+// newModelCheck returns the modelCheck for one run. Call it after collectionOptions.
+func (j *Job) newModelCheck() modelCheck {
+	return modelCheck{
+		maySample:  j.comparesModels && !j.DryRun,
+		timeout:    cmp.Or(j.SampleTimeout, defaultSampleTimeout),
+		isOutdated: map[string]bool{},
+	}
 }
 
 // hasUnprovenVector reports whether a snippet's vector comes from an embedder whose model is identified only by a name,
@@ -50,74 +68,139 @@ func hasUnprovenVector(s wire.SnippetInput) bool {
 	return s.EmbeddedBy == wire.EmbeddedByEmbedder && !strings.Contains(s.Model, "@sha256:")
 }
 
-func createdBefore(doc *importer.Document, t time.Time) bool {
-	return doc.First.CreatedAt != nil && doc.First.CreatedAt.Before(t)
+// isEdited reports whether a snippet's text or title has been edited since the export, as a node does. The node drops
+// such a vector itself, and it says nothing about the model.
+func isEdited(title string, s wire.SnippetInput) bool {
+	content := snippet.HashContent(s.Content)
+	sum := sha256.Sum256(append(content[:], title...))
+	return s.EmbeddedFrom != "" && s.EmbeddedFrom != hex.EncodeToString(sum[:8])
 }
 
-func (h *modelHistory) mayPredateModel(doc *importer.Document) bool {
-	if createdBefore(doc, h.created) {
-		return h.distrustsOlder
+// isSample reports whether a snippet must be compared with the model before its document is stored.
+func (m *modelCheck) isSample(title string, s wire.SnippetInput) bool {
+	if !m.maySample || !hasUnprovenVector(s) {
+		return false
 	}
-	return createdBefore(doc, h.changed)
+	_, isChecked := m.isOutdated[s.Model]
+	// The node refuses a document with a damaged vector or an empty text, so these prove nothing either.
+	return !isChecked && !isEdited(title, s) && s.Content != "" && len(vectorOf(s)) > 0
 }
 
-// dropOldVectors removes the embedder's vectors from a document that may be from before a change of model.
+func (m *modelCheck) hasSample(doc *wire.DocumentInput) bool {
+	return slices.ContainsFunc(doc.Snippets, func(s wire.SnippetInput) bool { return m.isSample(doc.Title, s) })
+}
+
+// checkModels checks the models of a document's vectors, unless they have been checked already. The earlier documents
+// must have been stored, because they decide which embedder a new collection gets.
+func (r *importRun) checkModels(ctx context.Context, doc *wire.DocumentInput) error {
+	for _, s := range doc.Snippets {
+		if !r.models.isSample(doc.Title, s) {
+			continue
+		}
+		isOutdated, err := r.isOutdated(ctx, doc, s)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		r.models.isOutdated[s.Model] = isOutdated
+		if err != nil {
+			r.models.maySample = false
+			fmt.Fprintf(r.stderr, "warning: the export's vectors are kept, but couldn't be compared with the model: "+
+				"%s. If the model has changed since the export, run: snipctl collection reembed %s\n",
+				display.Clean(remote.Message(err)), r.name)
+		}
+	}
+	return nil
+}
+
+// isOutdated reports whether the collection's embedder makes another vector than the one that a snippet of doc has.
+func (r *importRun) isOutdated(ctx context.Context, doc *wire.DocumentInput, s wire.SnippetInput) (bool, error) {
+	settings, _, err := r.cl.GetCollection(ctx, r.name, remote.Linearizable)
+	switch {
+	case remote.IsMissing(err):
+		// The sample gives the collection the default embedder. So would the document, unless it has a client's vector.
+		if slices.ContainsFunc(doc.Snippets, hasClientVector) {
+			return false, nil
+		}
+	case err != nil:
+		return false, err
+	case settings.Embedding != nil && settings.Embedding.Change != nil:
+		// The nodes drop the vectors during a change of model, which may end before the import does.
+		return true, nil
+	case settings.Embedder == "":
+		return false, nil
+	}
+	made, err := r.embedSample(ctx, doc.Title, s.Content)
+	if err != nil || made == nil {
+		return false, err
+	}
+	exported := vectorOf(s)
+	if len(exported) != len(made) {
+		return true, nil
+	}
+	return dot(exported, made) < sameModelCosine*math.Sqrt(dot(exported, exported)*dot(made, made)), nil
+}
+
+// embedSample returns the vector that the collection's embedder makes of a text, or nil if there is no embedder. The
+// sample has no owner, so no tenant sees it, and no quota counts it.
+func (r *importRun) embedSample(ctx context.Context, title, text string) ([]float32, error) {
+	id := samplePrefix + rand.Text()
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sampleDeleteTimeout)
+		defer cancel()
+		_, _ = r.cl.DeleteDocument(ctx, r.name, id) // after a failure, the sample expires
+	}()
+	sample := wire.DocumentInput{
+		Title:     title,
+		Snippets:  []wire.SnippetInput{{Content: text}},
+		ExpiresAt: &wire.Time{Time: time.Now().Add(sampleLifetime)},
+	}
+	if _, _, err := r.cl.PutDocument(ctx, r.name, id, sample); err != nil {
+		return nil, err
+	}
+	return r.awaitVector(ctx, id)
+}
+
+// awaitVector polls a sample until it has its vector. It returns nil if the collection has no embedder.
+func (r *importRun) awaitVector(ctx context.Context, id string) ([]float32, error) {
+	const pollEvery = 50 * time.Millisecond
+	for deadline := time.Now().Add(r.models.timeout); ; {
+		stored, _, err := r.cl.GetSnippet(ctx, r.name, id, 0,
+			client.WithEmbeddings(client.AsBase64), remote.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		if stored.Embedded {
+			return decodeVector(stored.VectorBase64), nil
+		}
+		settings, _, err := r.cl.GetCollection(ctx, r.name, remote.Linearizable)
+		if err != nil || settings.Embedder == "" {
+			return nil, err
+		}
+		if time.Now().After(deadline) {
+			reason := fmt.Sprintf("no vector arrived within %s", r.models.timeout)
+			if settings.Embedding != nil && settings.Embedding.Error != "" {
+				reason += " (" + settings.Embedding.Error + ")"
+			}
+			return nil, errors.New(reason)
+		}
+		select {
+		case <-time.After(pollEvery):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// dropOldVectors removes the vectors of outdated models from a document. A client's own vectors always stay.
 func (r *importRun) dropOldVectors(doc *importer.Document) {
-	if !r.models.mayPredateModel(doc) {
-		return
-	}
 	dropped := 0
 	for _, part := range append([][]wire.SnippetInput{doc.First.Snippets}, doc.Rest...) {
 		for i, s := range part {
-			if hasUnprovenVector(s) {
+			if hasUnprovenVector(s) && r.models.isOutdated[s.Model] {
 				part[i] = wire.SnippetInput{Content: s.Content}
 				dropped++
 			}
 		}
 	}
 	r.countVectors(wire.VectorReport{Reembedded: dropped})
-}
-
-// storeSample tests whether the model still makes the export's vectors, by storing one missing document without its
-// vectors. It does so once, with a document that is older than the collection. It returns the documents that remain to
-// be stored.
-func (w *missingWriter) storeSample(ctx context.Context, missing []sentDocument) ([]sentDocument, error) {
-	i := slices.IndexFunc(missing, func(doc sentDocument) bool {
-		isOlder := createdBefore(&doc.Document, w.models.created)
-		return isOlder && slices.ContainsFunc(doc.First.Snippets, hasUnprovenVector)
-	})
-	if w.models.sampled || i < 0 {
-		return missing, nil
-	}
-	sample := missing[i]
-	exported := slices.Clone(sample.First.Snippets) // create removes the vectors
-	outcome := w.create(ctx, &sample.Document)
-	if outcome == nil {
-		w.models.sampled = true
-		w.models.distrustsOlder = !w.getsSameVector(ctx, &sample.First, exported)
-	}
-	return slices.Delete(missing, i, i+1), w.settle(ctx, sample, outcome)
-}
-
-// getsSameVector waits until the embedder has embedded a snippet of the sample, and compares the vector with the
-// export's. After an error or a timeout it returns false, because embedding the texts again is always correct.
-func (w *missingWriter) getsSameVector(
-	ctx context.Context, doc *wire.DocumentInput, exported []wire.SnippetInput,
-) bool {
-	const pollEvery = 100 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, sampleTimeout)
-	defer cancel()
-	i := slices.IndexFunc(exported, hasUnprovenVector)
-	for {
-		stored, _, err := w.cl.GetSnippet(ctx, w.name, doc.ID, i,
-			client.OwnedBy(doc.Owner), client.WithEmbeddings(client.AsBase64), remote.Linearizable)
-		if err != nil {
-			return false
-		}
-		if stored.Embedded {
-			a, b := vectorOf(exported[i]), decodeVector(stored.VectorBase64)
-			return len(a) == len(b) && dot(a, b) >= sameModelCosine*math.Sqrt(dot(a, a)*dot(b, b))
-		}
-		time.Sleep(pollEvery)
-	}
 }

@@ -106,10 +106,10 @@ type importRun struct {
 	onRefusal func(sentDocument, Failure) bool
 	// loader has the rules that snipctl shares with a node's uploads.
 	loader *loader.Loader
-	models modelHistory
+	models modelCheck
 
 	next int // the number of the next document to read
-	// ahead is the item that was read to see where a large document ends, or nil.
+	// ahead is the item before which a bulk import has ended, or nil. It follows a large document, or has a sample.
 	ahead  *importer.Item
 	broken error // why the source ended early
 
@@ -151,7 +151,7 @@ func (r *importRun) run(ctx context.Context, from int) error {
 }
 
 // send writes the documents in their order. At a large one, it ends the bulk import and waits for its results. Then it
-// writes the large one, and begins another bulk import.
+// writes the large one, and begins another bulk import. It pauses in the same way to check a model.
 func (r *importRun) send(ctx context.Context, from int) error {
 	next, stop := iter.Pull(r.source.Items)
 	defer stop()
@@ -164,10 +164,16 @@ func (r *importRun) send(ctx context.Context, from int) error {
 				return nil
 			},
 		})
-		if err != nil || len(r.sent) == 0 { // what is left without a result is a large document
-			return err
+		switch {
+		case err != nil:
+		case len(r.sent) > 0: // what is left without a result is a large document
+			err = r.sendLarge(ctx)
+		case r.ahead != nil:
+			err = r.checkModels(ctx, &r.ahead.Doc)
+		default:
+			return nil
 		}
-		if err := r.sendLarge(ctx); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -195,6 +201,10 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 		if errors.Is(item.Err, importer.ErrInput) {
 			r.broken = item.Err
 			r.next = item.Number
+			return
+		}
+		if item.Err == nil && item.Number >= from && r.models.hasSample(&item.Doc) {
+			r.ahead = &item
 			return
 		}
 		r.next = max(from, item.Number+1)

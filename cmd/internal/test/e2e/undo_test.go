@@ -84,7 +84,9 @@ func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
 		wantText(t, string(nodetest.Request(t, "GET", url+"/docs/own?with_embeddings=true", "")), "[-1,0,")
 	}
 	const deleteDocuments, deleteCollection = "doc delete c apple pear plum own", "collection delete c --yes"
+	nodetest.Request(t, "PUT", url, `{"alpha":0.7}`) // a change of the settings isn't a change of model
 	undo(deleteDocuments, "--only-missing", 0)
+	undo(deleteDocuments, "", 0)
 	model.set(func(_ int, texts []string, _ http.ResponseWriter) bool {
 		for i := range texts {
 			texts[i] += "s"
@@ -97,7 +99,7 @@ func TestAnUndoEmbedsAgainOnlyAfterAChangeOfModel(t *testing.T) {
 	undo(deleteDocuments, "", len(texts))
 	undo(deleteCollection, "--only-missing", len(texts))
 	s.run(0, "", "export c "+file)
-	undo(deleteCollection, "--only-missing", 1) // one document is embedded again, to check that the model is the same
+	undo(deleteCollection, "--only-missing", 0)
 }
 
 // After the export was made, the collection's embedder was given a new model with longer vectors, and kept its name.

@@ -1,0 +1,140 @@
+package ingest_test
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// tunedModel is a model server whose weights can change while its name stays.
+type tunedModel struct {
+	weights, texts atomic.Int64
+	isDown         atomic.Bool
+}
+
+func (m *tunedModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var in struct{ Input []string }
+	if json.NewDecoder(r.Body).Decode(&in) != nil || m.isDown.Load() {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	var data []any
+	for i, text := range in.Input {
+		m.texts.Add(1)
+		var vector []int8
+		for _, b := range sha256.Sum256(fmt.Append(nil, m.weights.Load(), text)) {
+			vector = append(vector, int8(b))
+		}
+		data = append(data, map[string]any{"index": i, "embedding": vector})
+	}
+	_ = json.NewEncoder(w).Encode(map[string]any{"data": data})
+}
+
+func serveWithModel(t *testing.T, model http.Handler) (base string) {
+	server := httptest.NewServer(model)
+	t.Cleanup(server.Close)
+	yaml := fmt.Sprintf("embedders: {words: {url: %q, model: words, dimensions: 32}}\ndefault-embedder: words",
+		server.URL+"/v1/embeddings")
+	config, _, err := nodetest.LoadConfig(t, yaml, nil, "--node-id", "n1", "--data-dir", t.TempDir(),
+		"--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0", "--profile", "small")
+	if err != nil {
+		t.Fatal(err)
+	}
+	base, stop := nodetest.Start(t, config, nodetest.Log(t))
+	t.Cleanup(func() { _ = stop() })
+	return base
+}
+
+// embeddedCollection waits until all texts of a collection have vectors.
+func embeddedCollection(t *testing.T, url string) (c wire.Collection) {
+	t.Helper()
+	proctest.Eventually(t, "all texts have vectors", func() error {
+		c = nodetest.Decode[wire.Collection](t, nodetest.Request(t, "GET", url, ""))
+		if c.Embedded != c.Snippets {
+			return fmt.Errorf("%d of %d have one", c.Embedded, c.Snippets)
+		}
+		return nil
+	})
+	return c
+}
+
+func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
+	t.Parallel()
+	var model tunedModel
+	base := serveWithModel(t, &model)
+	original := base + "/v1/collections/original"
+	nodetest.Request(t, "PUT", original+"/docs/a", `{"title":"Fruit","content":["apple","pear","plum"]}`)
+	nodetest.Request(t, "PUT", original+"/docs/b", `{"owner":{"type":"user","id":"ana"},"content":"tea"}`)
+	const texts = 4
+	embeddedCollection(t, original)
+	export := string(nodetest.Request(t, "GET", original+"/export", ""))
+
+	count := 0
+	for _, tt := range []struct {
+		name            string
+		export          string
+		weights         int64
+		isDown, creates bool
+		// asked is how many texts the model gets, including the sample.
+		asked, reembedded int
+	}{
+		{name: "the same model", export: export, asked: 1},
+		{name: "other weights", export: export, weights: 1, asked: 1 + texts, reembedded: texts},
+		{name: "a new collection", export: export, weights: 1, creates: true, asked: 1 + texts, reembedded: texts},
+		{name: "an edited text", export: strings.Replace(export, "apple", "fig", 1), asked: 2, reembedded: 1},
+		{name: "an edited title", export: strings.Replace(export, "Fruit", "Food", 1), asked: 4, reembedded: 3},
+		{
+			name:   "one vector of another model",
+			export: strings.Replace(export, `"model":"words"`, `"model":"other"`, 1), asked: 3, reembedded: 1,
+		},
+		{name: "the model is down", export: export, weights: 1, isDown: true},
+	} {
+		for _, flags := range [][]string{nil, {"--only-missing"}} {
+			t.Run(fmt.Sprint(tt.name, flags), func(t *testing.T) {
+				count++
+				f := newFolder(t, base, fmt.Sprint("c", count), filepath.Join(t.TempDir(), "past.ndjson"))
+				if err := os.WriteFile(f.Dir, []byte(tt.export), 0o600); err != nil {
+					t.Fatal(err)
+				}
+				if !tt.creates {
+					nodetest.Request(t, "PUT", f.URL(), `{"embedder":"words"}`)
+				}
+				model.weights.Store(tt.weights)
+				model.isDown.Store(tt.isDown)
+				model.texts.Store(0)
+				var messages output
+				j, _ := newJob(f, &messages, flags)
+				if tt.isDown {
+					j.SampleTimeout = 200 * time.Millisecond
+				}
+				report, err := j.Import(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				c := embeddedCollection(t, f.URL())
+				if c.Documents != 2 || c.Snippets != texts || report.Documents != 2 {
+					t.Errorf("the collection is %+v after %+v", c, report)
+				}
+				if asked := int(model.texts.Load()); asked != tt.asked || report.Reembedded != tt.reembedded {
+					t.Errorf("the model got %d texts, and %d vectors were dropped; want %d and %d",
+						asked, report.Reembedded, tt.asked, tt.reembedded)
+				}
+				if warned := strings.Count(messages.String(), "warning:"); warned > 1 || (warned == 1) != tt.isDown {
+					t.Errorf("the messages are:\n%s", &messages)
+				}
+			})
+		}
+	}
+}
