@@ -80,7 +80,7 @@ func TestAnUploadIsRefusedWholeIfItsCallerCannotBeObeyed(t *testing.T) {
 		status             int
 	}{
 		{forcedGuest, "-/new ann/a bob/a", "", 422},
-		{forcedGuest, "-/new -/a guest/a", "", 422},
+		{forcedGuest, "-/new -/a ann/a", "", 422},
 		{forcedGuest, "-/new ann/taken", "", 409},
 		{"&force_owner=true", "-/new", "owner_type", 400},
 		{forcedGuest + "&owner_field=id", "-/new", "owner_field", 400},
@@ -95,6 +95,21 @@ func TestAnUploadIsRefusedWholeIfItsCallerCannotBeObeyed(t *testing.T) {
 			t.Errorf("%s with %s: got %+v", tt.query, tt.rows, got)
 		}
 		n.wantOwnersAndIDs(t, "ann/taken")
+	}
+}
+
+func TestARecordThatNamesTheCallerCollidesWithNoneThatNamesNobody(t *testing.T) {
+	n := startNode(t, nil)
+	const plain = `{"id":"a","snippets":[{"content":"plain"}]}`
+	const named = `{"id":"a","owner":{"type":"user","id":"guest"},"snippets":[{"content":"named"}]}`
+	for last, file := range map[string]string{"named": plain + "\n" + named, "plain": named + "\n" + plain} {
+		n.upload(t, "name=f.jsonl"+forcedGuest, file)
+		n.wantOwnersAndIDs(t, "guest/a")
+		var got wire.Document
+		n.want(t, 200, &got, "GET", "/v1/collections/c/docs/a", "")
+		if got.Snippets[0].Content != last {
+			t.Errorf("the text is %q, want that of the last record, %q", got.Snippets[0].Content, last)
+		}
 	}
 }
 

@@ -113,12 +113,9 @@ func (f *files) uniqueID(
 		id = qualified
 		first, taken = f.seen.find(key(id))
 	}
+	// Compare the owners as the file names them, before ForceOwner makes them all the same. A record that names none
+	// belongs to the caller.
 	owner := cmp.Or(namedOwner, f.Owner)
-	// Compare the owners as the file names them. An export may have two documents with one id, one without an owner and
-	// one owned by the caller, and these collide too.
-	if f.ForceOwner {
-		owner = namedOwner
-	}
 	switch {
 	case !taken:
 	case f.ForceOwner && hashOwner(owner) != first.owner:
