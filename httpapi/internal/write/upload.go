@@ -107,6 +107,8 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 type upload struct {
 	o    *Operation
 	file File
+	// givenPaths has the names in file.Metadata. It is nil until overlay needs it.
+	givenPaths pathTrie
 
 	// options make the keys of the file's documents.
 	options importer.Options
@@ -213,7 +215,7 @@ func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {
 
 // keep adds an item, within the node's memory for uploads.
 func (u *upload) keep(ctx context.Context, item parser.Item) error {
-	u.file.overlay(&item.Document) // first, because each copy of the metadata takes memory
+	u.overlay(&item.Document) // first, because each copy of the metadata takes memory
 	memory := u.o.w.opts.Memory
 	u.used += item.Document.Bytes + int64(len(item.Problem)) + itemOverhead
 	if limit := memory.FileLimit(); u.used > limit {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -18,7 +19,8 @@ import (
 // importer applies File.ForceOwner itself, because the owners decide which ids are duplicates.
 
 // overlay gives a document the request's metadata and expiry.
-func (f *File) overlay(doc *importer.Document) {
+func (u *upload) overlay(doc *importer.Document) {
+	f := &u.file
 	if f.ExpiresAt != nil {
 		doc.First.ExpiresAt = f.ExpiresAt
 	}
@@ -29,34 +31,87 @@ func (f *File) overlay(doc *importer.Document) {
 	if len(doc.First.Metadata) > 0 && json.Unmarshal(doc.First.Metadata, &own) != nil {
 		return // the metadata isn't an object, so the document is refused
 	}
+	if u.givenPaths == nil {
+		u.givenPaths = newPathTrie(maps.Keys(f.Metadata))
+	}
 	merged := map[string]json.RawMessage{}
 	maps.Copy(merged, own)
-	for path := range f.Metadata {
-		deletePath(merged, path)
-	}
+	u.givenPaths.deleteFrom(merged, trieRoot, 1)
 	maps.Copy(merged, f.Metadata)
 	encoded := reencode(merged)
 	doc.Bytes += int64(len(encoded) - len(doc.First.Metadata))
 	doc.First.Metadata = encoded
 }
 
-// deletePath deletes the fields at or below a filter's path in both spellings, {"a.b": 1} and {"a": {"b": 1}}.
-// Otherwise a filter could find the file's value in place of the request's.
-func deletePath(object map[string]json.RawMessage, path string) {
+// pathTrie is a trie of filter paths, split at their dots. It finds the paths that match a field in one pass over the
+// field's name, however many paths there are. Its nodes are numbered, and it maps each edge to the node below it.
+type pathTrie map[trieEdge]trieNode
+
+type trieEdge struct {
+	from int
+	part string
+}
+
+type trieNode struct {
+	number int
+	// isEnd is set if a path ends at the node.
+	isEnd bool
+}
+
+// trieRoot is the number of the root.
+const trieRoot = 0
+
+func newPathTrie(paths iter.Seq[string]) pathTrie {
+	t := pathTrie{}
+	for path := range paths {
+		var edge trieEdge
+		node := trieNode{number: trieRoot}
+		for part := range strings.SplitSeq(path, ".") {
+			edge = trieEdge{node.number, part}
+			if _, exists := t[edge]; !exists {
+				t[edge] = trieNode{number: len(t) + 1}
+			}
+			node = t[edge]
+		}
+		t[edge] = trieNode{number: node.number, isEnd: true}
+	}
+	return t
+}
+
+// follow walks from a node along a field's name, and stops early where a path ends. found is false if the name leaves
+// the trie.
+func (t pathTrie) follow(from int, name string) (node trieNode, found bool) {
+	for part := range strings.SplitSeq(name, ".") {
+		node, found = t[trieEdge{from, part}]
+		if !found || node.isEnd {
+			break
+		}
+		from = node.number
+	}
+	return node, found
+}
+
+// deleteFrom deletes the fields at or below the paths in both spellings, {"a.b": 1} and {"a": {"b": 1}}. Otherwise a
+// filter could find the file's value in place of the request's. The object lies at the node from, and is nested depth
+// objects deep.
+func (t pathTrie) deleteFrom(object map[string]json.RawMessage, from, depth int) {
 	for name, value := range object {
-		if name == path || strings.HasPrefix(name, path+".") {
+		node, found := t.follow(from, name)
+		switch {
+		case !found:
+		case node.isEnd:
 			delete(object, name)
-		} else if rest, isParent := strings.CutPrefix(path, name+"."); isParent {
-			object[name] = withoutPath(value, rest)
+		case depth <= snippet.MaxMetadataDepth: // deeper metadata is refused anyway, and each level decodes it again
+			object[name] = t.without(value, node.number, depth+1)
 		}
 	}
 }
 
-// withoutPath applies deletePath to an object or, as a filter's path does, to the objects in a list.
-func withoutPath(value json.RawMessage, path string) json.RawMessage {
+// without applies deleteFrom to an object or, as a filter's path does, to the objects in a list.
+func (t pathTrie) without(value json.RawMessage, from, depth int) json.RawMessage {
 	var object map[string]json.RawMessage
 	if json.Unmarshal(value, &object) == nil {
-		deletePath(object, path)
+		t.deleteFrom(object, from, depth)
 		return reencode(object)
 	}
 	var list []json.RawMessage
@@ -65,7 +120,7 @@ func withoutPath(value json.RawMessage, path string) json.RawMessage {
 	}
 	for i, element := range list {
 		if bytes.HasPrefix(element, []byte("{")) {
-			list[i] = withoutPath(element, path)
+			list[i] = t.without(element, from, depth)
 		}
 	}
 	return reencode(list)
