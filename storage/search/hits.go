@@ -24,6 +24,8 @@ type foundDocument struct {
 	indexes map[uint64]int
 	// isConversation caches the result of searcher.isConversation.
 	isConversation *bool
+	// paging is nil until placeOf needs it.
+	paging *paging
 }
 
 // document returns the document of a snippet, or nil if the view has no such snippet.
@@ -151,12 +153,12 @@ func (x *searcher) readHit(shown *snippet.Hit, hit rank.Scored) error {
 		return err
 	}
 	*shown = snippet.Hit{Document: *whole, Index: index, Content: content, Score: hit.Score}
-	shown.Place, err = x.placeOf(whole, index, content)
+	shown.Place, err = x.placeOf(d, index, content)
 	if err != nil {
 		return err
 	}
 	if x.q.Neighbors > 0 {
-		if err := x.readNeighbors(shown); err != nil {
+		if err := x.readNeighbors(shown, d); err != nil {
 			return err
 		}
 	}

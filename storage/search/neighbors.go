@@ -18,8 +18,7 @@ const (
 )
 
 // readNeighbors fills in the snippets before and after a hit.
-func (x *searcher) readNeighbors(hit *snippet.Hit) (err error) {
-	d := &hit.Document
+func (x *searcher) readNeighbors(hit *snippet.Hit, d *foundDocument) (err error) {
 	hit.Before, err = x.neighbors(d, max(hit.Index-x.q.Neighbors, 0), hit.Index)
 	if err != nil {
 		return err
@@ -29,11 +28,11 @@ func (x *searcher) readNeighbors(hit *snippet.Hit) (err error) {
 }
 
 // neighbors reads a document's snippets with indexes in [from, to), and charges their memory to the request.
-func (x *searcher) neighbors(d *snippet.Document, from, to int) ([]snippet.Neighbor, error) {
+func (x *searcher) neighbors(d *foundDocument, from, to int) ([]snippet.Neighbor, error) {
 	if from >= to {
 		return nil, nil
 	}
-	numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d, from, to)
+	numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.shown, from, to)
 	if err != nil {
 		return nil, err
 	}
@@ -56,17 +55,41 @@ func (x *searcher) neighbors(d *snippet.Document, from, to int) ([]snippet.Neigh
 	return found, nil
 }
 
+// paging is what a document's metadata says about the places of its snippets. The metadata may be large, so a search
+// scans it once for all hits and neighbours in the document.
+type paging struct {
+	// metadata stands in for the document's in snippet.PlaceOf. It has only the format, if that has pages or slides.
+	metadata  []byte
+	hasPlaces bool
+}
+
+func pagingOf(d *snippet.Document) *paging {
+	switch {
+	case snippet.PlaceOf(d.Metadata, "# Page 1").Page > 0:
+		return &paging{[]byte(`{"format":"pdf"}`), d.HasPlaces()}
+	case snippet.PlaceOf(d.Metadata, "# Slide 1").Slide > 0:
+		return &paging{[]byte(`{"format":"powerpoint"}`), d.HasPlaces()}
+	}
+	return &noPaging
+}
+
+// noPaging is shared by all documents that have neither pages nor slides.
+var noPaging paging
+
 // placeOf returns the page or slide of a snippet. The snippet's own heading nearly always names the place, so nothing
 // has to be read. But an upload splits a snippet that exceeds the model's window, and only the first part keeps the
-// heading. For a later part, placeOf reads the preceding snippets until it finds the heading.
-func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snippet.Place, error) {
+// heading. For a later part, placeOf reads the preceding snippets until it finds the heading. d.shown must be set.
+func (x *searcher) placeOf(d *foundDocument, index int, content string) (snippet.Place, error) {
 	var none snippet.Place
-	place := snippet.PlaceOf(d.Metadata, content)
-	if place != none || index == 0 || !d.HasPlaces() {
+	if d.paging == nil {
+		d.paging = pagingOf(d.shown)
+	}
+	place := snippet.PlaceOf(d.paging.metadata, content)
+	if place != none || index == 0 || !d.paging.hasPlaces {
 		return place, nil
 	}
 	for i := index - 1; i >= max(index-maxCuts, 0) && place == none; i-- {
-		numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d, i, i+1)
+		numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.shown, i, i+1)
 		if err != nil {
 			return none, err
 		}
@@ -78,7 +101,7 @@ func (x *searcher) placeOf(d *snippet.Document, index int, content string) (snip
 		if !mayEndAtCut(previous.Content) {
 			break
 		}
-		place = snippet.PlaceOf(d.Metadata, string(previous.Content))
+		place = snippet.PlaceOf(d.paging.metadata, string(previous.Content))
 	}
 	return place, nil
 }
