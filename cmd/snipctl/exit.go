@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 )
@@ -55,7 +57,12 @@ func (a *app) exit(err error) int {
 	}
 	var reported *reportedError
 	if !errors.As(err, &reported) {
-		fmt.Fprintf(a.stderr, "snipctl: %s\n", remote.Message(err))
+		// An error may quote a file's name or content. It keeps its line breaks, because some errors list commands.
+		lines := strings.Split(remote.Message(err), "\n")
+		for i := range lines {
+			lines[i] = display.Clean(lines[i])
+		}
+		fmt.Fprintf(a.stderr, "snipctl: %s\n", strings.Join(lines, "\n"))
 	}
 	code := exitCode(err)
 	if code == exitUsage && !a.started {

@@ -164,6 +164,9 @@ func (a *app) importDocuments(
 		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
 		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal, OnlyMissing: fl.onlyMissing,
 	}
+	if a.hasOwnTimeout {
+		j.SampleTimeout = a.timeout
+	}
 	if !fl.quiet {
 		j.Progress = a.live
 	}
@@ -370,13 +373,14 @@ func (a *app) explainVectors(r wire.VectorReport) {
 // collection.
 const noDocuments = "there are no documents in the input"
 
-// counts formats numbers by name, the largest first: "12 .png, 3 .pdf".
+// counts formats numbers by name, the largest first: "12 .png, 3 .pdf". The names may come from files, so
+// they are cleaned for the terminal.
 func counts(of map[string]int) string {
 	names := slices.SortedFunc(maps.Keys(of),
 		func(x, y string) int { return cmp.Or(of[y]-of[x], strings.Compare(x, y)) })
 	parts := make([]string, len(names))
 	for i, name := range names {
-		parts[i] = fmt.Sprintf("%d %s", of[name], name)
+		parts[i] = fmt.Sprintf("%d %s", of[name], display.Clean(name))
 	}
 	return strings.Join(parts, ", ")
 }

@@ -118,6 +118,23 @@ func TestImportWithRejectedDocuments(t *testing.T) {
 	}
 }
 
+func TestTheExtensionsOfSkippedFilesAreCleaned(t *testing.T) {
+	url, _ := importServer(t, func(string) int { return 201 })
+	dir := t.TempDir()
+	for _, name := range []string{"a.\x1b[2J", "a.md"} { // at first, the folder has no document
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("text"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for _, dryRun := range []string{"--dry-run=true", "--dry-run=false"} {
+			got := snipctl(t, url, "", "import", "c", dir, dryRun)
+			shown := got.out + got.errOut
+			if !strings.Contains(shown, "1 .\ufffd[2") || strings.Contains(shown, "\x1b") {
+				t.Errorf("%s after %q: got %q", dryRun, name, shown)
+			}
+		}
+	}
+}
+
 func TestImportOfAFolder(t *testing.T) {
 	url, docs := importServer(t, func(string) int { return 201 })
 	dir := t.TempDir()
