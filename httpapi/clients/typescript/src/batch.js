@@ -31,7 +31,9 @@ export function operationsOf(operations, defaultOwner, warner) {
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Owner | undefined} defaultOwner
  * @param {Warner} warner
- * @returns {{ id: string, owner?: Owner, doc?: { owner: Owner | undefined }, [name: string]: unknown }}
+ * @returns {{
+ *   id: string, owner?: Owner, doc?: { owner: Owner | undefined }, patch?: { title?: unknown }, [name: string]: unknown,
+ * }}
  */
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
   const conditions = { if_revision: revisionOf(revision), if_absent: absent };
