@@ -39,8 +39,8 @@ func TestAnExportKeepsWhoseItsVectorsAre(t *testing.T) {
 		t.Errorf("the import with the same model says:\n%s", out)
 	}
 	waitEmbedded(t, collections+"copy", 0)
-	if _, again := same.times(); again > 0 {
-		t.Errorf("the same model has embedded %d texts again", again)
+	if _, again := same.times(); again != 1 {
+		t.Errorf("the same model has embedded %d texts again, want only the import's sample", again)
 	}
 	wantText(t, s.run(0, "", "import moved --embedder other "+file), fmt.Sprintf("embeds %d texts again", large+1))
 	waitEmbedded(t, collections+"moved", 0)
