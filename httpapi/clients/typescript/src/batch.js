@@ -32,7 +32,8 @@ export function operationsOf(operations, defaultOwner, warner) {
  * @param {Owner | undefined} defaultOwner
  * @param {Warner} warner
  * @returns {{
- *   id: string, owner?: Owner, doc?: { owner: Owner | undefined }, patch?: { title?: unknown }, [name: string]: unknown,
+ *   id: string, owner?: Owner, doc?: { owner: Owner | undefined }, patch?: { title?: unknown },
+ *   [name: string]: unknown,
  * }}
  */
 function operationOf({ op, revision, new: absent, ...rest }, defaultOwner, warner) {
