@@ -225,7 +225,8 @@ func (b azureBucket) open(ctx context.Context, key string, offset int64) (io.Rea
 
 func (b azureBucket) transient(err error) bool {
 	response, ok := errors.AsType[*azcore.ResponseError](err)
-	return ok && transientStatus(response.StatusCode)
+	// InvalidBlockList means that Azure has discarded the uncommitted blocks of an upload, which must begin again.
+	return ok && (transientStatus(response.StatusCode) || response.ErrorCode == "InvalidBlockList")
 }
 
 // azureNotFound reports whether an error means that the object doesn't exist.

@@ -19,6 +19,8 @@ type fakeAzure struct {
 	mu      sync.Mutex // guards what follows
 	objects map[string][]byte
 	blocks  map[string][]byte // by id
+	// losesBlocks makes the server discard the uncommitted blocks once, when it gets their list.
+	losesBlocks bool
 }
 
 func (f *fakeAzure) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -40,6 +42,11 @@ func (f *fakeAzure) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case query.Get("comp") == "block":
 		f.blocks[query.Get("blockid")] = content
 		w.WriteHeader(http.StatusCreated)
+	case query.Get("comp") == "blocklist" && f.losesBlocks:
+		f.losesBlocks = false
+		clear(f.blocks)
+		w.Header().Set("X-Ms-Error-Code", "InvalidBlockList")
+		w.WriteHeader(http.StatusBadRequest)
 	case query.Get("comp") == "blocklist":
 		var list struct{ Latest []string }
 		if err := xml.Unmarshal(content, &list); err != nil {
@@ -94,6 +101,22 @@ func (f *fakeAzure) list(w http.ResponseWriter, prefix, marker string) {
 	w.Header().Set("Content-Type", "application/xml")
 	_, _ = io.WriteString(w, "\uFEFF"+xml.Header) // Azure sends a byte order mark
 	_ = xml.NewEncoder(w).Encode(response)
+}
+
+func TestAzureLosesTheBlocksOfAnUpload(t *testing.T) {
+	fake := &fakeAzure{objects: map[string][]byte{}, blocks: map[string][]byte{}, losesBlocks: true}
+	server := httptest.NewServer(fake)
+	t.Cleanup(server.Close)
+	t.Setenv("AZURE_STORAGE_ACCOUNT", "account")
+	t.Setenv("AZURE_STORAGE_SAS_TOKEN", "?sv=2026-06-06&sig=a%2Bsignature")
+	s := open(t, "azblob://backups?protocol=http&localemu=true&domain="+strings.TrimPrefix(server.URL, "http://"))
+	want := strings.Repeat("large ", 3<<19) // more than one block
+	err := s.bucket.put(t.Context(), "file", sourceOf([]byte(want)))
+	fake.mu.Lock()
+	defer fake.mu.Unlock()
+	if got := fake.objects["file"]; err != nil || string(got) != want || fake.losesBlocks {
+		t.Errorf("%d of %d bytes are stored: %v", len(got), len(want), err)
+	}
 }
 
 func TestAzure(t *testing.T) {

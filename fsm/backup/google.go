@@ -37,7 +37,7 @@ const (
 	googleTries = 6
 )
 
-// googleBusyError is a response with a transient status.
+// googleBusyError is a response after which the whole operation may succeed if it is repeated.
 type googleBusyError struct{ error }
 
 func openGoogle(ctx context.Context, name string, query url.Values, stall time.Duration) (provider, error) {
@@ -228,9 +228,14 @@ func (b *googleBucket) put(ctx context.Context, key string, from source) error {
 			part = "bytes */" + total
 		}
 		header := http.Header{"Content-Range": {part}}
-		response, err := b.call(ctx, http.MethodPut, to, header, chunk.Bytes(), http.StatusPermanentRedirect)
+		response, err := b.call(ctx, http.MethodPut, to, header, chunk.Bytes(),
+			http.StatusPermanentRedirect, http.StatusGone, http.StatusNotFound)
 		if err != nil {
 			return err
+		}
+		// Google has lost the upload's session, or has let it expire. Only a new upload can succeed.
+		if response.StatusCode == http.StatusGone || response.StatusCode == http.StatusNotFound {
+			return googleBusyError{refusal(response)}
 		}
 		_ = response.Body.Close()
 		if response.StatusCode != http.StatusPermanentRedirect { // in this protocol, 308 means "resume incomplete"

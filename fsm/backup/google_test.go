@@ -25,6 +25,8 @@ type fakeGoogle struct {
 	requests int
 	objects  map[string][]byte
 	sessions map[string][]byte
+	// loseWith, unless it is 0, is the status with which the next session that has stored something gets lost.
+	loseWith int
 }
 
 const googlePiece = 256 << 10
@@ -86,6 +88,12 @@ func (f *fakeGoogle) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (f *fakeGoogle) chunk(w http.ResponseWriter, name, contentRange string, content []byte) {
 	have := f.sessions[name]
+	if f.loseWith != 0 && len(have) > 0 {
+		http.Error(w, `{"error": {"message": "Backend Error"}}`, f.loseWith)
+		f.loseWith = 0
+		delete(f.sessions, name)
+		return
+	}
 	span, total, _ := strings.Cut(strings.TrimPrefix(contentRange, "bytes "), "/")
 	first, last := len(have), len(have)-1
 	if span != "*" {
@@ -148,6 +156,20 @@ func TestGoogle(t *testing.T) {
 	if _, err := s.bucket.open(t.Context(), "none", 0); !errors.Is(err, fs.ErrNotExist) ||
 		!strings.Contains(err.Error(), "No such object") {
 		t.Errorf("an object that isn't there: %v", err)
+	}
+}
+
+func TestGoogleLosesAnUploadSession(t *testing.T) {
+	want := strings.Repeat("0123456789abcdef", googleChunk/16+1)
+	for _, status := range []int{http.StatusGone, http.StatusNotFound} {
+		fake, s := openFakeGoogle(t)
+		fake.loseWith = status
+		err := s.bucket.put(t.Context(), "file", sourceOf([]byte(want)))
+		fake.mu.Lock()
+		if got := fake.objects["some/folder/file"]; err != nil || string(got) != want || fake.loseWith != 0 {
+			t.Errorf("after status %d, %d of %d bytes are stored: %v", status, len(got), len(want), err)
+		}
+		fake.mu.Unlock()
 	}
 }
 
