@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"runtime"
 	"time"
 
@@ -44,6 +46,8 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	switch {
 	case err != nil:
 		return nil, err
+	case !c.isCrossEncoder() && hasHeadInModules(ctx, source):
+		return nil, errHeadInModules
 	case !c.isCrossEncoder():
 		return nil, errors.New("it is not a cross-encoder; for reranking, take one such as " +
 			"cross-encoder/ms-marco-MiniLM-L6-v2")
@@ -64,6 +68,27 @@ func loadCrossEncoder(ctx context.Context, source *hub.Source, k kernel) (*Cross
 	}
 	e.maxTokens = min(e.maxTokens, maxPairTokens)
 	return e, nil
+}
+
+var errHeadInModules = unsupported("it is a reranker whose head is in modules.json, as sentence-transformers lays " +
+	"it out, and only a head in the model itself (…ForSequenceClassification) is supported")
+
+// hasHeadInModules reports whether the last of a model's modules is a linear layer with a single output, the score.
+// It serves only to explain a refusal, so a file that can't be read means no.
+func hasHeadInModules(ctx context.Context, source *hub.Source) bool {
+	var modules []module
+	if err := readJSON(ctx, source, "modules.json", &modules); err != nil || len(modules) == 0 {
+		return false
+	}
+	last := modules[len(modules)-1]
+	if last.class() != ".Dense" || !fs.ValidPath(last.Path) {
+		return false
+	}
+	var dense struct {
+		Outputs int `json:"out_features"`
+	}
+	err := readJSON(ctx, source, path.Join(last.Path, "config.json"), &dense)
+	return err == nil && dense.Outputs == 1
 }
 
 // Score returns a logit for each text: the higher, the better the text answers the query. If the two have more than

@@ -153,14 +153,20 @@ func (e *Encoder) ForQueries() *Encoder {
 	return &queries
 }
 
+// module is an entry of modules.json.
+type module struct{ Path, Type string }
+
+// class returns the end of the module's type: ".Pooling" for sentence_transformers.models.Pooling.
+func (m module) class() string { return path.Ext(m.Type) }
+
 // readModules reads the steps that follow the transformer.
 func (e *Encoder) readModules(ctx context.Context, source *hub.Source) error {
-	var modules []struct{ Path, Type string }
+	var modules []module
 	if err := readOptionalJSON(ctx, source, "modules.json", &modules); err != nil {
 		return err
 	}
 	for _, module := range modules {
-		kind := path.Ext(module.Type) // the class name, as in sentence_transformers.models.Pooling
+		kind := module.class()
 		switch {
 		case kind == ".Transformer" && module.Path == "": // load reads it, from the model's top folder only
 		case kind == ".Normalize":
@@ -169,6 +175,8 @@ func (e *Encoder) readModules(ctx context.Context, source *hub.Source) error {
 			if err := e.readPooling(ctx, source, path.Join(module.Path, "config.json")); err != nil {
 				return err
 			}
+		case hasHeadInModules(ctx, source):
+			return errHeadInModules
 		default:
 			return unsupported("its module %q in the folder %q is not supported", module.Type, module.Path)
 		}

@@ -76,6 +76,29 @@ func TestModelsThatCannotRunAreRefused(t *testing.T) {
 	}
 }
 
+// The files are laid out like those of the Ettin rerankers.
+func TestAHeadInModulesIsNamedInTheError(t *testing.T) {
+	for outputs, isReranker := range map[int]bool{1: true, 512: false} {
+		model := berttest.Encoder(1)
+		model.Files["modules.json"] = []object{
+			{"path": "", "type": "sentence_transformers.base.modules.transformer.Transformer"},
+			{"path": "1_Pooling", "type": "sentence_transformers.models.Pooling"},
+			{"path": "2_Dense", "type": "sentence_transformers.base.modules.dense.Dense"},
+			{"path": "3_LayerNorm", "type": "sentence_transformers.models.LayerNorm"},
+			{"path": "4_Dense", "type": "sentence_transformers.base.modules.dense.Dense"},
+		}
+		model.Files["4_Dense/config.json"] = object{"in_features": berttest.Hidden, "out_features": outputs}
+		source := open(t, model.Write(t))
+		_, asReranker := LoadCrossEncoder(t.Context(), source)
+		_, asEmbedder := LoadEncoder(t.Context(), source) // also when the model is only downloaded
+		for _, err := range []error{asReranker, asEmbedder} {
+			if err == nil || strings.Contains(err.Error(), "reranker whose head is in modules.json") != isReranker {
+				t.Errorf("with %d outputs: %v", outputs, err)
+			}
+		}
+	}
+}
+
 func TestDamagedWeightsAreRefused(t *testing.T) {
 	folder := berttest.Encoder(1).Write(t)
 	path := filepath.Join(folder, weightsFile)
