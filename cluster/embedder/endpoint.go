@@ -166,7 +166,7 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 		e.refused = aboveRateLimit.MatchString(message)
 		e.limited = !e.refused
 	}
-	e.after = retryAfter(response.Header, e.limited)
+	e.after = min(retryAfter(response.Header, e.limited), longestAfter)
 	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
 		e.text += ": check the key" // the server's message may quote the key
 		return e
@@ -233,7 +233,7 @@ func retryAfter(header http.Header, limited bool) time.Duration {
 			longest = max(longest, duration(values[0], time.Second))
 		}
 	}
-	return min(longest, longestLimited)
+	return longest
 }
 
 // duration parses a number of units, or a text such as 6m0s. It returns 0 for anything else.

@@ -16,8 +16,9 @@ const (
 	// limit too, so frequent retries would use it up.
 	firstLimited   = time.Second
 	longestLimited = time.Minute
-	// longestAfter caps Retry-After. A longer one is probably a mistake.
-	longestAfter = time.Hour
+	// longestAfter caps the pause that a server asks for. Azure OpenAI asks for a day when a limit per minute is
+	// exceeded, and the pause stops all collections.
+	longestAfter = time.Minute
 )
 
 // gate is a circuit breaker: it holds back all calls to a failing server, with exponential backoff. The gate is closed
@@ -92,7 +93,7 @@ func (g *gate) failed(err error) {
 		next = g.pause.NextBackOff()
 		g.failures = 0
 	}
-	next = max(next, min(e.after, longestAfter))
+	next = max(next, e.after)
 	if until := now.Add(next); until.After(g.until) {
 		g.until = until
 	}

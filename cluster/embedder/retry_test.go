@@ -429,6 +429,48 @@ func TestRateLimits(t *testing.T) {
 	})
 }
 
+// Azure OpenAI asks for a pause of a day when a limit per minute is exceeded.
+func TestNoServerStopsAnEmbedderForOverAMinute(t *testing.T) {
+	headers := []string{
+		"Retry-After: 86400", "Retry-After: 24h", "Retry-After: Fri, 31 Dec 2100 23:59:59 GMT",
+		"Retry-After-Ms: 86400000", "X-Ratelimit-Reset-Tokens: 24h",
+	}
+	for _, code := range []int{http.StatusTooManyRequests, http.StatusServiceUnavailable} {
+		for _, header := range headers {
+			synctest.Test(t, func(t *testing.T) {
+				recovers := time.Now().Add(time.Second)
+				m := &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
+					name, value, _ := strings.Cut(header, ": ")
+					w.Header().Set(name, value)
+					return time.Now().Before(recovers) && status(w, code, "come back tomorrow")
+				}}
+				n := &memory{}
+				n.add(0, "a text")
+				e, _ := embedding(t, n, m, Options{})
+				c := &snippet.Collection{Embedder: "e"}
+				reranker := NewRemoteReranker("http://model/rerank", "", "")
+				reranker.endpoint.client.Transport = m
+				_, queryErr := e.Query(t.Context(), c, "a query")
+				_, rerankErr := reranker.Score(t.Context(), "a query", []string{"a text"})
+				if queryErr == nil || rerankErr == nil {
+					t.Fatalf("the first calls get %v and %v", queryErr, rerankErr)
+				}
+				var failure health
+				failure.record(time.Now(), queryErr)
+
+				time.Sleep(time.Minute + time.Second)
+				_, queryErr = e.Query(t.Context(), c, "a query")
+				rerankErr = reranker.gate.closed()
+				probes := failure.beginProbing()
+				if n.embedded(0) != 1 || queryErr != nil || rerankErr != nil || !probes {
+					t.Errorf("a minute after %d with %s: %d vectors, query: %v, reranker: %v, probes: %v",
+						code, header, n.embedded(0), queryErr, rerankErr, probes)
+				}
+			})
+		}
+	}
+}
+
 // Such a batch gets status 429 however long it waits.
 func TestABatchAboveTheTokensPerMinuteIsHalved(t *testing.T) {
 	for message, within := range map[string]time.Duration{
