@@ -8,6 +8,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -139,7 +140,14 @@ func getCollection(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	standIn, err := c.standIn(v)
+	if err != nil {
+		return nil, err
+	}
 	rendered := c.s.renderCollection(v, coll)
+	if rendered.Embedding != nil && standIn != "" {
+		rendered.Embedding.ServedBy = standIn
+	}
 	switch {
 	case rendered.Indexing != nil: // the progress changes without a new revision
 		return &reply{status: http.StatusOK, body: rendered}, nil
@@ -148,6 +156,19 @@ func getCollection(c *call, v View) (*reply, error) {
 		return &reply{status: http.StatusNotModified, etag: coll.Revision}, nil
 	}
 	return &reply{status: http.StatusOK, body: rendered, etag: coll.Revision}, nil
+}
+
+// standIn returns the embedder that serves the request's collection in place of its own, or "". Embedders.Progress
+// reports only one that the node has found already, but operators decide by this whether an old model is still needed.
+func (c *call) standIn(v View) (string, error) {
+	own, err := c.openCollection(v) // WithStandIn needs this shard's own counts
+	if err != nil {
+		return "", err
+	}
+	if served := query.WithStandIn(c.ctx(), c.s.embedders, own); served.Embedder != own.Embedder {
+		return served.Embedder, nil
+	}
+	return "", nil
 }
 
 func listCollections(c *call, v View) (*reply, error) {

@@ -40,5 +40,6 @@
 //   - change.go: switches all shards to the new model once its vectors are complete.
 //   - resume.go: decides whether a repeated request can keep the new vectors made so far.
 //   - standin.go: finds the embedder that has the old model until the switch.
+//   - compare.go, sample.go: choose by a stored vector among embedders whose models have the same name.
 //   - outage.go: keeps the collection usable while the old model is down.
 package embedder

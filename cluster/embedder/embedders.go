@@ -36,8 +36,9 @@ type fullNode struct {
 	Node
 	Cluster
 	entryWaiter
-	isCluster bool        // false if Cluster is the default, which has no other shards to ask
-	shards    shardedNode // nil if the node can't switch a collection to another model
+	isCluster bool         // false if Cluster is the default, which has no other shards to ask
+	shards    shardedNode  // nil if the node can't switch a collection to another model
+	vectors   vectorReader // nil if the node can't read stored vectors
 }
 
 // completeNode looks up the optional methods, and uses a default for each group of methods that is missing.
@@ -50,6 +51,7 @@ func completeNode(n Node) fullNode {
 		full.entryWaiter = w
 	}
 	full.shards, _ = n.(shardedNode)
+	full.vectors, _ = n.(vectorReader)
 	return full
 }
 
@@ -94,6 +96,11 @@ type Embedders struct {
 	// remoteMu guards remoteRecords, which is keyed by Collection.VectorSpace. It may be locked while mu is held.
 	remoteMu      sync.Mutex
 	remoteRecords map[uint32]remoteRecord
+
+	// comparisonsMu guards comparisons, which is keyed by Collection.VectorSpace. It may be locked while mu is held,
+	// and so may the mutex of a comparison.
+	comparisonsMu sync.Mutex
+	comparisons   map[uint32]*comparison
 }
 
 // Start starts embedding until Close is called.
@@ -190,10 +197,21 @@ func (e *Embedders) unknown(name string) error {
 // CheckModel returns an error if an embedder has another model than the one with which stored vectors were made. The
 // error is meant to be shown to clients.
 func (e *Embedders) CheckModel(name, stored string) error {
-	if m := e.forNewCollections(name); m != nil {
-		return m.checkModel(stored)
+	m := e.forNewCollections(name)
+	if m == nil {
+		return e.unknown(name)
 	}
-	return e.unknown(name)
+	if err := m.checkModel(stored); err != nil || isExactModel(m.Model, stored) {
+		return err
+	}
+	// The name is only similar. That isn't enough if another embedder has exactly this model.
+	for _, other := range e.Names() {
+		if isExactModel(e.models[other].Model, stored) {
+			return fmt.Errorf("its model is %q, and the vectors were made by %q, which is the model of the embedder %q",
+				m.Model, stored, other)
+		}
+	}
+	return nil
 }
 
 // CheckQueries is CheckModel for the model that embeds the queries of a collection. It returns nil if there is none.

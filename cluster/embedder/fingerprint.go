@@ -48,6 +48,12 @@ func SameModel(a, b string) bool {
 	return x.weights == y.weights && settingsAgree
 }
 
+// isExactModel reports whether two names leave no room for a fine-tuned version under another publisher's name: they
+// are equal, or have the same fingerprint of the weights.
+func isExactModel(a, b string) bool {
+	return a == b || WeightsOf(a) != "" && WeightsOf(a) == WeightsOf(b)
+}
+
 // hasMade reports whether stored vectors are like those of the model.
 func (m *model) hasMade(stored string) bool {
 	if m.former != nil && parseModelName(stored).lacksSettings() {
@@ -190,6 +196,9 @@ func (e *Embedders) Warning(ctx context.Context, c *snippet.Collection) string {
 	const reembed = "finish any upgrade, and then POST …/reembed, or snipctl collection reembed"
 	present := e.models[c.Embedder]
 	var warnings []string
+	if doubt := e.doubtWarning(c); doubt != "" {
+		warnings = append(warnings, doubt)
+	}
 	if m.ignored != "" {
 		remedy := "to apply them, " + reembed
 		if present.ignored != "" { // the model runs only without these settings: see bert.LoadFormerEncoder

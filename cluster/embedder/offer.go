@@ -31,16 +31,20 @@ func (e *Embedders) Offered(requested string) (name string, dimensions int, err 
 	return m.name, m.Dimensions, nil
 }
 
-// offeredByModel returns the offered embedder that runs the requested model, or nil. If several do, it returns the
-// first by name.
-func (e *Embedders) offeredByModel(requested string) *model {
-	for _, name := range e.Names() {
+// offeredByModel returns the offered embedder that runs the requested model, or nil. An exact name goes before a
+// similar one. If several embedders remain, it returns the first by name.
+func (e *Embedders) offeredByModel(requested string) (similar *model) {
+	for _, name := range e.OfferedNames() {
 		m := e.models[name]
-		if m.offered() && baseName(parseModelName(m.Model).name) == baseName(requested) {
+		model := parseModelName(m.Model).name
+		if model == requested {
 			return m
 		}
+		if similar == nil && baseName(model) == baseName(requested) {
+			similar = m
+		}
 	}
-	return nil
+	return similar
 }
 
 // OfferedNames returns the names of the embedders that Offered accepts, sorted.

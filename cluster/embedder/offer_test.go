@@ -53,6 +53,17 @@ func TestAModelServerIsOfferedOnlyIfAllowed(t *testing.T) {
 	}
 }
 
+func TestAClientGetsTheModelWithTheExactName(t *testing.T) {
+	e := newEmbedders(nil, map[string]Options{
+		"local": {Model: "tuned/small", Offer: true}, "previous": {Model: "org/small", Offer: true},
+	}, slog.New(slog.DiscardHandler), nil)
+	for requested, want := range map[string]string{"org/small": "previous", "tuned/small": "local", "small": "local"} {
+		if name, _, err := e.Offered(requested); name != want {
+			t.Errorf("%q means %q, %v", requested, name, err)
+		}
+	}
+}
+
 func TestClientsTakeTurnsAtAModel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		options := Options{URL: "http://model.invalid", Dimensions: 1, Batch: 2, Concurrency: 1, DocumentPrefix: "passage: "}

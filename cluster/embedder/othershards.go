@@ -23,8 +23,10 @@ const (
 type otherShards struct {
 	// wanted means that texts wait for the answer. asking means that a goroutine is getting it.
 	wanted, asking bool
-	// The other shards' models are known to fit until fitUntil. err is the error of the last check.
+	// The other shards' models are known to fit until fitUntil. The last check was for this revision of the
+	// collection, and err is its error.
 	fitUntil time.Time
+	revision uint64
 	err      error
 }
 
@@ -44,7 +46,9 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	if !others.wanted {
 		return err == nil
 	}
-	fit := time.Now().Before(others.fitUntil)
+	// A new revision invalidates the other shards' record. Without it, the model may be only similar to theirs.
+	lacksRecord := t.needsRemoteRecord(c) && others.revision != c.Revision
+	fit := time.Now().Before(others.fitUntil) && !lacksRecord
 	if !fit && !others.asking {
 		others.asking = true
 		t.batches.Go(func() {
@@ -73,6 +77,7 @@ func (t *term) askOtherShards(m *model, c *snippet.Collection, cur *scanCursor) 
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	cur.others.err = err
+	cur.others.revision = c.Revision
 	if err == nil {
 		cur.others.fitUntil = time.Now().Add(otherShardsValidity)
 	}

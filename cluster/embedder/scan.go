@@ -29,6 +29,8 @@ type scanCursor struct {
 	first, unfound uint64
 
 	embedder string
+	// settled is false as long as the embedder is only a guess, so that no batch has been started for it.
+	settled bool
 	// model is the embedder with the settings that the collection gets; nil if the embedder has no former settings.
 	model *model
 	// coll is the collection at the last poll; nil while its texts can't be embedded.

@@ -3,13 +3,14 @@ package embedder
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Programs open a collection by the name of its embedder, so a new model takes over that name, and the old model gets
 // another one. Until a collection has switched to the new model, it is served by a stand-in: the configured embedder
-// that has the model of its vectors.
+// that has the model of its vectors. If the names of the models leave several candidates, compare.go chooses.
 //
 // A shard records the model together with its vectors. A shard that has no vectors of a collection uses the record of
 // another shard.
@@ -26,37 +27,90 @@ type remoteRecord struct {
 }
 
 // WithStandIn usually returns c itself. If a stand-in serves the collection on this node, it returns a copy of c whose
-// Embedder names the stand-in. The first call for a collection may ask the other shards.
+// Embedder names the stand-in. The first call for a collection may ask the other shards, and have models compared.
 func (e *Embedders) WithStandIn(ctx context.Context, c *snippet.Collection) *snippet.Collection {
 	if e.needsRemoteRecord(c) {
 		if _, known := e.remoteModel(c); !known {
 			e.fetchRemoteRecord(ctx, c)
 		}
 	}
+	if candidates := e.candidates(c); needComparison(c, candidates) {
+		e.awaitComparison(ctx, c, candidates)
+	}
 	return e.withKnownStandIn(c)
 }
 
-// withKnownStandIn is WithStandIn without asking other shards.
+// withKnownStandIn is WithStandIn without asking other shards or models.
 func (e *Embedders) withKnownStandIn(c *snippet.Collection) *snippet.Collection {
-	if c.Embedder == "" || c.StaleBelow > 0 { // vectors that are being dropped need no model
+	return servedBy(c, e.choose(c).embedder)
+}
+
+// servedBy returns c if it names an embedder, and otherwise a copy that does.
+func servedBy(c *snippet.Collection, embedder string) *snippet.Collection {
+	if embedder == c.Embedder {
 		return c
+	}
+	served := *c
+	served.Embedder = embedder
+	return &served
+}
+
+// choose returns the embedder that serves a collection by what this node knows now. It doesn't wait.
+func (e *Embedders) choose(c *snippet.Collection) choice {
+	candidates := e.candidates(c)
+	switch {
+	case len(candidates) == 0:
+		// The collection's own embedder makes the next vectors, if any does, so an earlier sample proves nothing.
+		e.expireComparison(c)
+		return choice{embedder: c.Embedder}
+	case needComparison(c, candidates):
+		return e.comparisonOf(c).choose(c, candidates)
+	}
+	return choice{embedder: candidates[0].name}
+}
+
+// candidates returns the embedders that may have made a collection's vectors, beginning with its own if that is one of
+// them. Those that have exactly the recorded model exclude those whose name is only similar. There are none if the
+// collection's own embedder is free to make the first vector.
+func (e *Embedders) candidates(c *snippet.Collection) []*model {
+	if c.Embedder == "" || c.StaleBelow > 0 { // vectors that are being dropped need no model
+		return nil
 	}
 	stored := *c
 	if model, _ := e.remoteModel(c); model != "" {
 		stored.Model = model
 		stored.Embedded = 1 // so that fits compares the model
 	}
-	if own := e.models[c.Embedder]; stored.Model == "" || own != nil && own.fits(&stored) == nil {
-		return c
+	own := e.models[c.Embedder]
+	ownFits := own != nil && own.fits(&stored) == nil
+	if stored.Model == "" || ownFits && (stored.Embedded == 0 || len(e.models) == 1) {
+		return nil
+	}
+	var fitting []*model
+	if ownFits {
+		fitting = append(fitting, own)
 	}
 	for _, name := range e.Names() {
-		if m := e.models[name]; m.HasMade(stored.Model) && m.fits(&stored) == nil {
-			served := *c
-			served.Embedder = name
-			return &served
+		if m := e.models[name]; m != own && m.HasMade(stored.Model) && m.fits(&stored) == nil {
+			fitting = append(fitting, m)
 		}
 	}
-	return c
+	isOnlySimilar := func(m *model) bool { return !isExactModel(m.Model, stored.Model) }
+	if exact := slices.DeleteFunc(slices.Clone(fitting), isOnlySimilar); len(exact) > 0 {
+		fitting = exact
+	}
+	// Fingerprints prove that the models are the same, and without vectors there is nothing to tell them apart.
+	isProven := len(fitting) > 0 && WeightsOf(fitting[0].Model) != "" && WeightsOf(stored.Model) != ""
+	if isProven || stored.Embedded == 0 {
+		return fitting[:min(len(fitting), 1)]
+	}
+	return fitting
+}
+
+// needComparison reports whether only their vectors can tell a collection's candidates apart. A waiting generation
+// needs no comparison, because reembed has just named its embedder.
+func needComparison(c *snippet.Collection, candidates []*model) bool {
+	return len(candidates) > 1 && !c.IsWaiting()
 }
 
 // needsRemoteRecord reports whether only the other shards can tell which embedder serves a collection.

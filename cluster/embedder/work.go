@@ -3,6 +3,7 @@ package embedder
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"math"
 	"sync"
@@ -47,7 +48,9 @@ type term struct {
 	// chosen says for each collection with work to do whether it gets its embedder's present or former settings. It has
 	// no entry if the embedder has no former settings, and nil if the choice has to wait.
 	chosen map[uint32]*model
-	polls  uint64
+	// standsInFor has the collection's own embedder, for each collection that a stand-in served at the last poll.
+	standsInFor map[uint32]string
+	polls       uint64
 	// collections is the number of collections at the last poll.
 	collections int
 	// seen is the applied index at the last poll; 0 forces another poll.
@@ -183,9 +186,7 @@ func (t *term) poll(applied uint64) (more bool) {
 	t.seen, t.wake, t.collections = applied, time.Time{}, len(all)
 	t.superviseChanges(all)
 	all = withWaiting(all)
-	for i := range all {
-		all[i] = *t.withKnownStandIn(&all[i])
-	}
+	t.chooseEmbedders(all)
 	t.chooseSettings(ctx, all)
 	cursors := t.withWork(all)
 	if t.ctx.Err() != nil {
@@ -255,6 +256,37 @@ func (t *term) startBatches(ctx context.Context, k *batcher, q *backlog) error {
 	return nil
 }
 
+// chooseEmbedders puts the stand-ins into a list of collections. For those that have work to do, it starts the
+// comparisons that are due, in the background.
+func (t *term) chooseEmbedders(all []snippet.Collection) {
+	t.standsInFor = map[uint32]string{}
+	for i := range all {
+		c := &all[i]
+		chosen := t.choose(c)
+		if chosen.due && t.mayHaveWork(c) {
+			t.startComparison(c, t.candidates(c))
+			t.wake = earliest(t.wake, time.Now().Add(pollInterval))
+		}
+		if chosen.embedder != c.Embedder {
+			t.standsInFor[c.VectorSpace()] = c.Embedder
+			c.Embedder = chosen.embedder
+		}
+	}
+}
+
+// isSettled reports whether the embedder that chooseEmbedders has put into a collection may embed its texts. If not,
+// the error is the failure that keeps the choice open, if there is one. It chooses again, because another shard or a
+// model may have answered in the meantime.
+func (t *term) isSettled(c *snippet.Collection) (bool, error) {
+	own := cmp.Or(t.standsInFor[c.VectorSpace()], c.Embedder)
+	chosen := t.choose(servedBy(c, own))
+	if chosen.hold && chosen.err != nil {
+		return false, fmt.Errorf("several embedders have the name of the collection's model, and %s: %w",
+			chosen.doubt, chosen.err)
+	}
+	return !chosen.hold && chosen.embedder == c.Embedder, nil
+}
+
 // chooseSettings sets t.chosen. It may wait for other shards, which withWork must not, because it holds a lock.
 func (t *term) chooseSettings(ctx context.Context, all []snippet.Collection) {
 	ctx, cancel := context.WithTimeout(ctx, otherShardsTimeout)
@@ -302,9 +334,10 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 		// A switch needs a new cursor, because the texts that the new model has refused count as pending again.
 		switched := cur != nil && cur.waiting != c.IsWaiting()
 		// In a shard that has no texts of the collection, the embedder may change often, as a stand-in comes and goes.
-		// A new cursor is enough then, because no batch in flight can store a vector of the wrong model there.
-		emptyWithOtherEmbedder := cur != nil && cur.embedder != c.Embedder && c.Snippets == 0
-		if switched || emptyWithOtherEmbedder {
+		// It also changes when a comparison ends. A new cursor is enough then, because no batch in flight can store a
+		// vector of the wrong model.
+		idleWithOtherEmbedder := cur != nil && cur.embedder != c.Embedder && (c.Snippets == 0 || !cur.settled)
+		if switched || idleWithOtherEmbedder {
 			cur.forget()
 			cur = nil
 		}
@@ -320,11 +353,15 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			continue
 		}
 		pending[c.Embedder] += c.Unembedded()
+		settled, unsettledBy := t.isSettled(c)
+		if !settled && t.mayHaveWork(c) { // no write shows that a model has answered, or is to be called again
+			t.wake = earliest(t.wake, time.Now().Add(sampleValidity))
+		}
 		if cur != nil && cur.outdated != nil {
 			cur.outdated.model = chosen
 			cur.outdated.coll = nil
 			isChosen := chosen != nil || !hasChoice
-			if isChosen && cmp.Or(chosen, m).matches(c) == nil {
+			if settled && isChosen && cmp.Or(chosen, m).matches(c) == nil {
 				cur.outdated.coll = c
 			}
 		}
@@ -346,6 +383,7 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			}
 		}
 		cur.lastPoll, cur.coll, cur.model = t.polls, nil, cmp.Or(chosen, cur.model)
+		cur.settled = cur.settled || settled
 		if stale {
 			continue
 		}
@@ -356,6 +394,8 @@ func (t *term) withWork(all []snippet.Collection) (list []*scanCursor) {
 			// and needs cur.coll for that.
 			cur.coll = c
 			cur.others.wanted, t.progress[c.VectorSpace()].refusal = false, nil
+		} else if !settled {
+			cur.others.wanted, t.progress[c.VectorSpace()].refusal = false, unsettledBy
 		} else if t.mayEmbed(m, c, cur) {
 			cur.coll = c
 			list = append(list, cur)

@@ -222,6 +222,35 @@ func (n embedderNode) ProposeInAllShards(ctx context.Context, m *command.Mutatio
 	return n.shards.ProposeFor(ctx, contract.Write{Authenticated: true}, c)
 }
 
+// ReadCollection reads this node's shard as it is, so that it needs no quorum.
+func (n embedderNode) ReadCollection(
+	ctx context.Context, name string, allShards bool, read func(snippet.Reader, *snippet.Collection) error,
+) error {
+	var view interface {
+		snippet.Reader
+		Collection(name string) (*snippet.Collection, error)
+		Close()
+	}
+	var err error
+	switch {
+	case !allShards:
+		view, err = n.fsm.View(ctx, 0)
+	case n.shards.Several():
+		view, err = n.shards.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	default:
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	c, err := view.Collection(name)
+	if err != nil || c == nil {
+		return err
+	}
+	return read(view, c)
+}
+
 // State pins a state with all acknowledged writes, so that a new leader doesn't embed texts again.
 func (n embedderNode) State(ctx context.Context) (embedder.State, error) {
 	stamp, err := n.Group.ReadIndex(ctx, contract.Consistency{Level: contract.Linearizable})

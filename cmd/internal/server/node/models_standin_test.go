@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -21,15 +22,24 @@ func embedderLine(t *testing.T, name, model string, m *axisModel) string {
 // and so no record of the model.
 func TestTheOldModelServesUnderAnotherName(t *testing.T) {
 	t.Parallel()
-	for name, extraDimensions := range map[string]int32{"same dimension": 0, "another dimension": 1} {
+	for name, test := range map[string]struct {
+		nextModel       string
+		extraDimensions int32
+	}{
+		"same dimension":    {"next", 0},
+		"another dimension": {"next", 1},
+		"a similar name":    {"tuned/old", 0},
+		"the same name":     {"old", 0},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			next := &axisModel{}
 			next.axis.Store(1)
-			next.extraDimensions.Store(extraDimensions)
+			next.extraDimensions.Store(test.extraDimensions)
 			const head = "default-embedder: local\nembedders:\n"
 			before := head + embedderLine(t, "local", "old", &axisModel{})
-			after := head + embedderLine(t, "previous", "old", &axisModel{}) + embedderLine(t, "local", "next", next)
+			after := head + embedderLine(t, "previous", "old", &axisModel{}) +
+				embedderLine(t, "local", test.nextModel, next)
 			first, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), before))
 			second, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), after,
 				"--shard", "b", "--bootstrap-expect", "1", "--join", first))
@@ -51,6 +61,42 @@ func TestTheOldModelServesUnderAnotherName(t *testing.T) {
 				t.Errorf("the collection is %+v, with %+v", c, c.Embedding)
 			}
 		})
+	}
+}
+
+// The manual's change of model, where only the vectors tell the two models apart.
+func TestAModelIsReplacedByOneOfTheSameName(t *testing.T) {
+	t.Parallel()
+	next := &axisModel{}
+	next.axis.Store(1)
+	const head = "default-embedder: local\nembedders:\n"
+	dir := t.TempDir()
+	base, stop := startWith(t, modelConfig(t, "n1", dir, head+embedderLine(t, "local", "m", &axisModel{})))
+	putNote(t, base, "a", "crane")
+	stop()
+
+	both := head + embedderLine(t, "previous", "m", &axisModel{}) + embedderLine(t, "local", "m", next)
+	base, _ = startWith(t, modelConfig(t, "n1", dir, both))
+	servedBy := func() string {
+		return request[wire.Collection](t, "GET", base+notes+settled, "").Embedding.ServedBy
+	}
+	if got := servedBy(); got != "previous" {
+		t.Errorf("before any search, the collection is served by %q", got)
+	}
+	putNote(t, base, "b", "ship")
+	wantMatch(t, base, "a")
+	wantMatch(t, base, "b")
+
+	nodetest.Request(t, "POST", base+notes+"/reembed", `{}`)
+	proctest.Eventually(t, "the collection has switched", func() error {
+		if change := request[wire.Collection](t, "GET", base+notes, "").Embedding.Change; change != nil {
+			return fmt.Errorf("%+v", change)
+		}
+		return nil
+	})
+	wantMatch(t, base, "a")
+	if got := servedBy(); got != "" {
+		t.Errorf("after the switch, the collection is served by %q", got)
 	}
 }
 

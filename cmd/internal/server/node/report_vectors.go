@@ -51,6 +51,9 @@ func (r *reporter) collectionsToCompare(name string) []snippet.Collection {
 }
 
 func (r *reporter) vectorsDiffer(ctx context.Context, c *snippet.Collection) (bool, error) {
+	if served := r.s.embedders.WithStandIn(ctx, c); served.Embedder != c.Embedder {
+		return false, nil // the embedder has a new model on purpose, and a stand-in has the old one
+	}
 	view, err := r.s.store.View()
 	if err != nil {
 		return false, err

@@ -1,0 +1,349 @@
+package embedder
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// Several embedders may have the name and the dimension of a collection's model, and yet make different vectors: a
+// fine-tuned model often keeps the name of its base. These candidates then embed one stored text, the sample, and the
+// one that reproduces its vector serves the collection. Each node compares for itself, and keeps the result in memory.
+
+const (
+	// sampleValidity is how long a node relies on a sample before it reads it again. The vectors may be replaced by
+	// those of the collection's own embedder, and the collection's record doesn't always show that. The models are
+	// called again only if the sample has changed.
+	sampleValidity = time.Second
+	// compareRetryPause is the least time until a candidate that has failed is called again.
+	compareRetryPause = 3 * time.Second
+	// maxCompareWait is the longest that a request waits for a comparison. It allows for one candidate that hangs.
+	maxCompareWait = queryTimeout + time.Second
+	// maxComparisons bounds Embedders.comparisons, because deleting a collection doesn't remove its entry.
+	maxComparisons = 100_000
+)
+
+// comparison is what a node knows about the candidates of one generation of vectors.
+type comparison struct {
+	mu sync.Mutex
+	// running is closed when the goroutine that runs compare ends. It is nil if there is none.
+	running chan struct{}
+	// The sample was last read at readAt, for this revision of the collection. readErr is why that failed, or nil.
+	readAt   time.Time
+	revision uint64
+	readErr  error
+	// digest identifies the sample, which isn't kept. answers has the candidates that were called for it, by name.
+	digest  sampleDigest
+	answers map[string]*answer
+}
+
+// answer is the outcome of a candidate's latest call for a sample.
+type answer struct {
+	// cosine compares the candidate's vector with the stored one, if known is true.
+	cosine float64
+	known  bool
+	// calling is true during a call. err is the error of the last call that has failed, at failedAt.
+	calling  bool
+	err      error
+	failedAt time.Time
+}
+
+// choice says which embedder serves a collection.
+type choice struct {
+	embedder string
+	// doubt is why the embedder may not have made the stored vectors, or "". Every owner may see it, so it doesn't
+	// quote a model server, whose errors may quote the sample.
+	doubt string
+	// hold means that no text may be embedded yet, because another candidate may turn out to be the right one. If that
+	// is due to a failure, err has it.
+	hold bool
+	err  error
+	// due means that the comparison has to run, for the first time or again.
+	due bool
+}
+
+// comparisonOf returns the comparison for a collection's vectors, which may not have run yet.
+func (e *Embedders) comparisonOf(c *snippet.Collection) *comparison {
+	e.comparisonsMu.Lock()
+	defer e.comparisonsMu.Unlock()
+	if k := e.comparisons[c.VectorSpace()]; k != nil {
+		return k
+	}
+	if e.comparisons == nil || len(e.comparisons) >= maxComparisons {
+		e.comparisons = map[uint32]*comparison{}
+	}
+	k := &comparison{}
+	e.comparisons[c.VectorSpace()] = k
+	return k
+}
+
+// expireComparison has the sample read again before the next vector is made or searched for.
+func (e *Embedders) expireComparison(c *snippet.Collection) {
+	e.comparisonsMu.Lock()
+	k := e.comparisons[c.VectorSpace()]
+	e.comparisonsMu.Unlock()
+	if k != nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.readAt = time.Time{}
+	}
+}
+
+// choose returns the best choice by what is known now. The candidates are in the order of preference.
+func (k *comparison) choose(c *snippet.Collection, candidates []*model) choice {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	chosen := k.judge(candidates)
+	// New vectors come from the collection's own embedder, so once that is confirmed, it stays right.
+	isFinal := chosen.embedder == c.Embedder && chosen.doubt == ""
+	isExpired := c.Revision > k.revision || time.Since(k.readAt) > sampleValidity
+	switch {
+	case isFinal:
+	case k.readErr != nil:
+		chosen.doubt = "no stored vector could be read"
+		chosen.hold = true
+		chosen.err = k.readErr
+		chosen.due = isExpired
+	case isExpired:
+		chosen.hold = true
+		chosen.due = true
+	}
+	return chosen
+}
+
+// judge chooses by the candidates' answers. k.mu must be held.
+func (k *comparison) judge(candidates []*model) choice {
+	first := candidates[0].name
+	if k.answers == nil {
+		return choice{embedder: first, doubt: "they have not been compared yet", hold: true}
+	}
+	if k.digest == (sampleDigest{}) {
+		return choice{embedder: first, doubt: "no stored vector was found to compare them with"}
+	}
+	var best, silent string // the closest candidate, and the first one without a cosine
+	var bestCosine float64
+	var failure error
+	allTried := true
+	for _, m := range candidates {
+		a := cmp.Or(k.answers[m.name], &answer{})
+		// A later candidate must be closer by more than a rounding error.
+		isCloser := a.cosine > bestCosine+(1-sameVectorCosine)
+		switch {
+		case !a.known:
+			silent = cmp.Or(silent, m.name)
+			failure = cmp.Or(failure, a.err)
+			allTried = allTried && a.err != nil
+		case a.cosine >= sameModelCosine && isCloser:
+			best = m.name
+			bestCosine = a.cosine
+		}
+	}
+	switch {
+	case bestCosine >= sameVectorCosine, best != "" && silent == "":
+		return choice{embedder: best}
+	case silent == "":
+		return choice{embedder: first, doubt: "none of them reproduces a stored vector"}
+	}
+	// A candidate that is merely close may be a fine-tuned version of the silent one. The preferred candidate embeds
+	// all the same once the others have failed, because they may be gone for good.
+	return choice{
+		embedder: cmp.Or(best, silent),
+		doubt:    fmt.Sprintf("%q has made no vector to compare", silent),
+		hold:     best != first || !allTried,
+		err:      failure,
+	}
+}
+
+// awaitComparison runs the comparison of a collection's candidates if it is due, and waits for it.
+func (e *Embedders) awaitComparison(ctx context.Context, c *snippet.Collection, candidates []*model) {
+	wait := maxCompareWait
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)/2) // the request needs time too
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	k := e.comparisonOf(c)
+	// A second round is needed if the first one was already running, for an earlier revision.
+	for range 2 {
+		chosen := k.choose(c, candidates)
+		if !chosen.due && !chosen.hold {
+			return
+		}
+		if chosen.due {
+			e.startComparison(c, candidates)
+		}
+		k.mu.Lock()
+		running := k.running
+		readFails := k.readErr != nil // so that a shard that hangs delays only the first requests
+		k.mu.Unlock()
+		if running == nil || readFails {
+			return
+		}
+		select {
+		case <-running:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// startComparison runs compare in the background, unless it is running. No request's context applies to it, so it
+// reads the same sample whichever owner has asked.
+func (e *Embedders) startComparison(c *snippet.Collection, candidates []*model) {
+	k := e.comparisonOf(c)
+	k.mu.Lock()
+	if k.running != nil {
+		k.mu.Unlock()
+		return
+	}
+	running := make(chan struct{})
+	k.running = running
+	k.mu.Unlock()
+	finish := func() {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.running = nil
+		close(running)
+	}
+	own := *c // the caller may change c
+	started := e.spawn(func() {
+		defer finish()
+		e.compare(k, &own, candidates)
+	})
+	if !started {
+		finish()
+	}
+}
+
+// compare reads the sample, and calls the candidates that haven't answered for it yet. It stops at the first one that
+// reproduces the vector, so the other servers get no text of a collection whose own embedder is right.
+func (e *Embedders) compare(k *comparison, c *snippet.Collection, candidates []*model) {
+	sample, err := e.readSample(c)
+	k.mu.Lock()
+	k.readErr = err
+	if digest := digestOf(sample); err == nil && (k.answers == nil || digest != k.digest) {
+		k.digest = digest
+		k.answers = map[string]*answer{}
+	}
+	k.mu.Unlock()
+	for _, m := range candidates {
+		if sample == nil {
+			break
+		}
+		e.ask(k, c, m, sample)
+		if k.confirms(m, candidates) {
+			break
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.readAt = time.Now()
+	k.revision = c.Revision
+}
+
+// confirms reports whether a candidate is chosen beyond doubt.
+func (k *comparison) confirms(m *model, candidates []*model) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.judge(candidates) == choice{embedder: m.name}
+}
+
+// ask has a candidate embed the sample, unless it has done so. It waits only for the first call, and only for
+// queryTimeout. The call itself goes on, because the server may be loading its model.
+func (e *Embedders) ask(k *comparison, c *snippet.Collection, m *model, sample *embeddedText) {
+	k.mu.Lock()
+	a, calledBefore := k.answers[m.name]
+	if !calledBefore {
+		a = &answer{}
+		k.answers[m.name] = a
+	}
+	mustCall := !a.known && !a.calling && time.Since(a.failedAt) > compareRetryPause
+	a.calling = a.calling || mustCall
+	k.mu.Unlock()
+	if !mustCall {
+		return
+	}
+	ended, end := context.WithCancel(e.ctx)
+	e.spawn(func() {
+		defer end()
+		cosine, err := e.cosineOf(c, m, sample)
+		k.record(a, cosine, err)
+	})
+	if !calledBefore {
+		contract.Pause(ended, queryTimeout)
+	}
+}
+
+// record notes the end of a call.
+func (k *comparison) record(a *answer, cosine float64, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err != nil {
+		*a = answer{err: err, failedAt: time.Now()}
+		return
+	}
+	*a = answer{cosine: cosine, known: true}
+}
+
+// cosineOf embeds the sample as the leader would, and compares the result with the stored vector. Unlike Similarities,
+// it doesn't also try the text without its prefix, because two candidates may differ in nothing else.
+func (e *Embedders) cosineOf(c *snippet.Collection, candidate *model, sample *embeddedText) (float64, error) {
+	ctx, cancel := context.WithTimeout(e.ctx, warmUpTimeout)
+	defer cancel()
+	m, err := e.forCollection(ctx, servedBy(c, candidate.name))
+	if err != nil {
+		return 0, err
+	}
+	// The slots keep many collections from flooding the server.
+	if m.expressSlots.Acquire(ctx, "", 1) != nil {
+		return 0, errors.New("it is busy")
+	}
+	defer m.expressSlots.Release("", 1)
+	if err := m.batches.closed(); err != nil {
+		return 0, err
+	}
+	text := snippet.NumberedText{Title: sample.title, Content: sample.content}
+	input := cut(m.inputs([]snippet.NumberedText{text})[0].Content, m.MaxBytes)
+	made, err := m.batch(ctx, bert.Foreground, []string{input})
+	// The leader has truncated a refused text by halves too.
+	for isRefused(err) && len(input) > minTruncatedBytes {
+		input = cut(input, len(input)/2)
+		made, err = m.batch(ctx, bert.Foreground, []string{input})
+	}
+	if err != nil || len(made[0]) != len(sample.vector) {
+		return 0, err
+	}
+	return made[0].Cosine(sample.vector), nil
+}
+
+// doubtWarning returns a warning if it isn't certain which embedder has made a collection's vectors, or "". c names the
+// embedder that has made a query's vector.
+func (e *Embedders) doubtWarning(c *snippet.Collection) string {
+	candidates := e.candidates(c)
+	if !needComparison(c, candidates) {
+		return ""
+	}
+	chosen := e.comparisonOf(c).choose(c, candidates)
+	if chosen.embedder != c.Embedder { // the comparison has ended during the search
+		chosen.doubt = fmt.Sprintf("%q is closer to them", chosen.embedder)
+	}
+	if chosen.doubt == "" {
+		return ""
+	}
+	var names []string
+	for _, m := range candidates {
+		names = append(names, m.name)
+	}
+	slices.Sort(names)
+	return fmt.Sprintf("the hits may be wrong, because the embedder %q may not have made the stored vectors: the "+
+		"embedders %q all have the name of their model, and %s; if this lasts, restore the model that made them, or "+
+		"POST …/reembed, or snipctl collection reembed", c.Embedder, names, chosen.doubt)
+}
