@@ -64,19 +64,40 @@ func TestTheOldModelServesUnderAnotherName(t *testing.T) {
 	}
 }
 
-// The manual's change of model, where only the vectors tell the two models apart.
-func TestAModelIsReplacedByOneOfTheSameName(t *testing.T) {
-	t.Parallel()
+// restartWithModelOfTheSameName fills a node, and then changes its model as the manual says. Only their vectors tell
+// the two models apart.
+func restartWithModelOfTheSameName(t *testing.T, fill func(base string)) (base string) {
+	t.Helper()
 	next := &axisModel{}
 	next.axis.Store(1)
 	const head = "default-embedder: local\nembedders:\n"
 	dir := t.TempDir()
 	base, stop := startWith(t, modelConfig(t, "n1", dir, head+embedderLine(t, "local", "m", &axisModel{})))
-	putNote(t, base, "a", "crane")
+	fill(base)
 	stop()
-
 	both := head + embedderLine(t, "previous", "m", &axisModel{}) + embedderLine(t, "local", "m", next)
 	base, _ = startWith(t, modelConfig(t, "n1", dir, both))
+	return base
+}
+
+func TestAnOwnersSearchFindsTheOldModel(t *testing.T) {
+	t.Parallel()
+	var bearer string
+	base := restartWithModelOfTheSameName(t, func(base string) {
+		putNote(t, base, "of-nobody", "crane")
+		bearer = "Bearer " + nodetest.NewToken(t, base, nodetest.NewToken(t, base, "", "admin", ""), "write", "a1")
+		nodetest.Request(t, "PUT", base+notes+"/docs/own?wait=embedded", `{"content":"ship"}`, "Authorization", bearer)
+	})
+	found := nodetest.Decode[searchResult](t, nodetest.Request(t, "POST", base+notes+"/search"+settled,
+		`{"text":"unrelated","mode":"vector"}`, "Authorization", bearer))
+	if len(found.Hits) != 1 || found.Hits[0].Similarity < 0.99 || found.Warning != "" {
+		t.Errorf("the search gets %+v", found)
+	}
+}
+
+func TestAModelIsReplacedByOneOfTheSameName(t *testing.T) {
+	t.Parallel()
+	base := restartWithModelOfTheSameName(t, func(base string) { putNote(t, base, "a", "crane") })
 	servedBy := func() string {
 		return request[wire.Collection](t, "GET", base+notes+settled, "").Embedding.ServedBy
 	}
@@ -86,6 +107,11 @@ func TestAModelIsReplacedByOneOfTheSameName(t *testing.T) {
 	putNote(t, base, "b", "ship")
 	wantMatch(t, base, "a")
 	wantMatch(t, base, "b")
+	for _, o := range request[wire.Report](t, "GET", base+"/v1/cluster/report", "").Observations {
+		if o.Name == "stored vectors" && o.Error != "" {
+			t.Errorf("the report blames the new model: %s", o.Error)
+		}
+	}
 
 	nodetest.Request(t, "POST", base+notes+"/reembed", `{}`)
 	proctest.Eventually(t, "the collection has switched", func() error {
