@@ -40,6 +40,8 @@ var _ interface {
 	IsDefaultShard() bool
 	CollectionInShards(ctx context.Context, name string) ([]*snippet.Collection, error)
 	ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error)
+	ReadCollection(ctx context.Context, name string, allShards bool,
+		read func(snippet.Reader, *snippet.Collection) error) error
 } = embedderNode{}
 
 // The optional methods of embedder.State.
