@@ -136,7 +136,9 @@ func (s *steps) listOwner(ctx context.Context) error {
 			return err
 		}
 		for i := range page.Documents {
-			s.left = append(s.left, &command.FoundDocument{Id: page.Documents[i].ID})
+			found := command.Found(&page.Documents[i])
+			found.Revision = 0
+			s.left = append(s.left, found)
 		}
 		q.Cursor = page.NextCursor
 		q.Limit = min(nextPageLimit(page.Documents), snippet.MaxOwnerDelete-len(s.left))
