@@ -131,10 +131,12 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 		return tooMuchMemory(cost.Memory, limit)
 	case !cost.Mandatory && pr.divisible && !cost.FitsStep():
 		return &contract.CostError{Detail: "the write is too much work for one step"}
-	case pr.shared && (reserves || outweighsItsSize):
-		return peers.ErrSendAlone
+	case reserves && pr.shared:
+		return peers.ErrSendAloneToWait
 	case reserves:
 		return &needsReservation{bytes: min(cost.Memory, limit)}
+	case outweighsItsSize && pr.shared:
+		return peers.ErrSendAlone
 	case isLight(cost) && entry.Memory <= command.StepMemory:
 		return nil // it joins a full step too, or it would wait for one step of each busy owner
 	case *entry != command.Cost{} && !together.FitsStep():

@@ -138,7 +138,7 @@ func TestALargeWriteWaitsForRoomAndHoldsUpNoOther(t *testing.T) {
 		}
 		// Each round of the first large write leaves the others time to arrive.
 		for checks := c.roomChecks.Load(); c.roomChecks.Load() < checks+3; {
-			_, err := n.Propose(t.Context(), put("small", "x"))
+			_, err := n.Propose(t.Context(), costly("small", 1, 10))
 			must(t, err)
 		}
 		if applied.Load() != 0 {
@@ -146,6 +146,27 @@ func TestALargeWriteWaitsForRoomAndHoldsUpNoOther(t *testing.T) {
 		}
 		c.full.Store(false)
 		large.Wait()
+	}
+}
+
+func TestAWriteThatIsSentAgainCountsOnceForTheRateLimit(t *testing.T) {
+	c := newChargingCluster(t)
+	var operations atomic.Int64
+	charge := c.parts
+	c.parts = func(id string, p *Parts) {
+		charge(id, p)
+		p.Admit = func(w contract.Write, _ bool) error {
+			operations.Add(int64(w.Operations))
+			return nil
+		}
+	}
+	c.three()
+	for _, mib := range []int{1, testEntryMiB} {
+		_, err := c.follower().ProposeFor(t.Context(), contract.Write{Operations: 100}, costly("d", mib, 10))
+		must(t, err)
+		if n := operations.Swap(0); n != 100 {
+			t.Errorf("100 operations of %d MiB have counted as %d", mib, n)
+		}
 	}
 }
 

@@ -58,15 +58,14 @@ func (f *FSM) Cost(ctx context.Context, c *command.Command, ms int64) (command.C
 	if e.err != nil {
 		return command.Cost{}, fmt.Errorf("fsm: estimate the cost of a command: %w", e.err)
 	}
-	// The key isn't looked up for an ordinary write of one document, whose replay is cheap and is never refused.
-	replayMayBeLarge := c.GetMutation() == nil || c.GetMutation().GetPatchSnippet() != nil
-	if c.GetIdempotency() != nil && (replayMayBeLarge || !cost.FitsStep()) {
+	if c.GetIdempotency() != nil {
 		return v.replayCost(c, cost)
 	}
 	return cost, nil
 }
 
-// replayCost returns the cost of a command whose result is stored under its idempotency key, or else runCost.
+// replayCost returns the cost of a command whose idempotency key has a stored result, or else runCost. That result may
+// be another request's, so the command says nothing about its size.
 func (v *View) replayCost(c *command.Command, runCost command.Cost) (command.Cost, error) {
 	row, err := v.Idempotency(sha256.Sum256([]byte(c.GetIdempotency().GetKey())))
 	if err != nil || row == nil {

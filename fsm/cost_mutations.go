@@ -245,7 +245,8 @@ func (e *estimate) addRows(d *documentSize, rows int) {
 
 // dropSnippets counts the deletion of the rows of all snippets of a document.
 func (e *estimate) dropSnippets(d *documentSize) {
-	e.addRows(d, snippetRows*d.snippets)
+	e.rows += snippetRows * d.snippets
+	e.valueBytes += d.snippets * d.keyBytes / 2 // only the key of the meta row has the id, and none has the owner
 	e.oldSnippets += d.snippets
 }
 
@@ -307,10 +308,16 @@ func (e *estimate) deleteOwner(owner snippet.Owner) {
 	if e.coll == nil {
 		return
 	}
-	ids, err := e.view.OwnerDocuments(e.ctx, e.coll.ID, owner, e.rules.maxOwnerDocs-e.ownerDocuments)
+	// An earlier mutation may have deleted a listed document. The state machine then gets to one more.
+	ids, err := e.view.OwnerDocuments(e.ctx, e.coll.ID, owner, e.rules.maxOwnerDocs-e.ownerDocuments+len(e.documents))
 	e.ok(err)
-	e.ownerDocuments += len(ids)
 	for _, id := range ids {
+		if e.ownerDocuments == e.rules.maxOwnerDocs {
+			return
+		}
+		if e.documents[target{collection: e.name, id: id}] == nil {
+			e.ownerDocuments++
+		}
 		e.removeListed(id)
 	}
 }

@@ -91,6 +91,15 @@ func manyFields(m *machine) int {
 	return 500
 }
 
+// longNames stores the document whose deletion takes the most memory, and returns its id.
+func longNames(m *machine) string {
+	id := strings.Repeat("d", snippet.MaxIDBytes)
+	put := ownedDoc(id, strings.Repeat("o", snippet.MaxOwnerBytes), times(snippet.MaxSnippets, embedded("x", 2))...)
+	put.GetPutDocument().Metadata = listOfNumbers(0)
+	m.must(put)
+	return id
+}
+
 func listOfNumbers(first int) []byte {
 	numbers := make([]string, snippet.MaxFieldKeys-1)
 	for i := range numbers {
@@ -243,6 +252,17 @@ var worstCases = []worstCase{
 	{"delete_owner", "many snippets", 0, alone | inOneCommand, func(m *machine) []*command.Mutation {
 		manySnippets(m)
 		return times(1, deleteOwner("a"))
+	}},
+	{"delete_owner", "behind documents that the batch has deleted", 0, batched, func(m *machine) []*command.Mutation {
+		small := snippet.MaxOwnerDelete - 1
+		m.one(batchOf(forDocuments(small, func(id string) *command.Mutation { return ownedDoc(id, "a") })...))
+		for i := range 10 {
+			m.must(ownedDoc(fmt.Sprint("z", i), "a", times(snippet.MaxSnippets, text("x"))...))
+		}
+		return append(forDocuments(small, deleteDoc), deleteOwner("a"))
+	}},
+	{"delete_document", "long names", 0, alone, func(m *machine) []*command.Mutation {
+		return times(1, deleteDoc(longNames(m)))
 	}},
 	{"delete_documents", "many fields", 0, alone | prepared, func(m *machine) []*command.Mutation {
 		return times(1, deleteFound(false, m.found(manyFields(m))...))
@@ -486,6 +506,25 @@ func TestARetryCostsOnlyItsStoredResult(t *testing.T) {
 	m.one(titles)
 	if cost := m.cost(titles); !cost.Mandatory || cost.Memory > mib/8 {
 		t.Errorf("the retry costs %+v", cost)
+	}
+}
+
+// The state machine decodes the stored result before it finds that the key belongs to another request.
+func TestAReusedKeyCostsItsStoredResult(t *testing.T) {
+	m := newCostMachine(t, 2)
+	m.must(putDoc("d", prose(mib)))
+	patch := patchSnip(&command.PatchSnippet{Id: "d", Vector: vector(2)})
+	m.one(keyed("k", "vectors", batchOf(patch, patch, patch)))
+	if cost := m.cost(keyed("k", "another request", mutation(putDoc("e")))); cost.Memory < 3*mib {
+		t.Errorf("a put with the key of a result of 3 MiB costs %+v", cost)
+	}
+}
+
+// No node's limit for an entry is below a step. A document that could not be deleted would also stop the expiry.
+func TestAnyDocumentIsDeletedWithinTheMemoryOfAStep(t *testing.T) {
+	m := newCostMachine(t, 2)
+	if cost := m.cost(keyed("k", "", mutation(deleteDoc(longNames(m))))); cost.Memory > command.StepMemory {
+		t.Errorf("the deletion costs %d MiB", cost.Memory/mib)
 	}
 }
 

@@ -22,9 +22,11 @@ const (
 	// With only one, a command may have to wait for two log entries. As a compromise, a second request is sent only
 	// if it has at least as many commands as the first.
 	maxRequests = 2
-	// maxAloneRequests bounds the further requests, each with one costly command. They must leave most of the
-	// connections to the leader to other requests.
-	maxAloneRequests = 4
+	// maxAloneRequests bounds the further requests, each with one costly command. maxWaitingRequests bounds those whose
+	// command waits for the leader's memory, which only one gets at a time. They are counted apart, so that such a wait
+	// holds up no smaller command. Together they must leave most of the connections to the leader to other requests.
+	maxAloneRequests   = 4
+	maxWaitingRequests = 1
 	// maxRequestBytes bounds the commands of one request, unless there is only one.
 	maxRequestBytes = 1 << 20
 	// maxRequestCommands bounds their number. They all fit into one log entry.
@@ -51,8 +53,9 @@ type Outbox struct {
 	queue    fair.Queue[*queuedCommand]
 	requests int // goroutines that send what is in the queue
 	inFlight int // commands in their requests
-	// alone has a unit for each request of sendAlone, which creates it.
-	alone *fair.Semaphore
+	// alone and aloneWaiting have a unit for each request of sendAlone. makeSemaphores creates them.
+	alone, aloneWaiting *fair.Semaphore
+	makeSemaphores      sync.Once
 }
 
 // queuedCommand is a command that is being forwarded. It leaves the state "waiting" exactly once, so a client that
@@ -89,25 +92,28 @@ func (o *Outbox) Send(
 		return nil, err
 	}
 	result, err := o.await(ctx, l)
-	if !errors.Is(err, peers.ErrSendAlone) {
-		return result, err
+	o.makeSemaphores.Do(func() {
+		o.alone = fair.NewSemaphore(fair.Limits{Capacity: maxAloneRequests, Waiters: maxQueue})
+		o.aloneWaiting = fair.NewSemaphore(fair.Limits{Capacity: maxWaitingRequests, Waiters: maxQueue})
+	})
+	switch {
+	case errors.Is(err, peers.ErrSendAlone):
+		return o.sendAlone(ctx, l, o.alone)
+	case errors.Is(err, peers.ErrSendAloneToWait):
+		return o.sendAlone(ctx, l, o.aloneWaiting)
 	}
-	return o.sendAlone(ctx, l)
+	return result, err
 }
 
 // sendAlone sends a costly command in a request of its own, while the other commands go on.
-func (o *Outbox) sendAlone(ctx context.Context, l *queuedCommand) (*command.Result, error) {
-	o.mu.Lock()
-	if o.alone == nil {
-		o.alone = fair.NewSemaphore(fair.Limits{Capacity: maxAloneRequests, Waiters: maxQueue})
-	}
-	o.mu.Unlock()
+func (o *Outbox) sendAlone(ctx context.Context, l *queuedCommand, requests *fair.Semaphore) (*command.Result, error) {
 	// Check the context first, because Acquire takes a free unit even if its context has ended.
-	if ctx.Err() != nil || o.alone.Acquire(ctx, l.owner, 1) != nil {
+	if ctx.Err() != nil || requests.Acquire(ctx, l.owner, 1) != nil {
 		return nil, contract.ErrExpired
 	}
-	defer o.alone.Release(l.owner, 1)
+	defer requests.Release(l.owner, 1)
 	l.err = nil
+	l.write.Operations = 0 // the rate limit was charged for the first request
 	if err := o.exchange(ctx, []*queuedCommand{l}, false); err != nil {
 		return nil, err
 	}

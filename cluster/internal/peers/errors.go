@@ -39,6 +39,7 @@ var codes = []struct {
 	{"expired", contract.ErrExpired},
 	{codeTooLarge, contract.ErrTooLarge},
 	{"send_alone", ErrSendAlone},
+	{"send_alone_to_wait", ErrSendAloneToWait},
 	{"token", contract.ErrToken},
 	{codeNoRoute, contract.ErrOldRelease},
 }
@@ -49,6 +50,11 @@ var ErrNotSent error = &contract.NotAppliedError{Cause: errors.New("the request 
 // ErrSendAlone refuses a forwarded command that would hold up the others in its request. Its sender repeats it in a
 // request of its own.
 var ErrSendAlone error = &contract.NotAppliedError{Cause: errors.New("the command needs a request of its own")}
+
+// ErrSendAloneToWait is ErrSendAlone for a command that has to wait for the leader's memory, maybe until its deadline.
+var ErrSendAloneToWait error = &contract.NotAppliedError{
+	Cause: errors.New("the command needs a request of its own, in which it waits for memory"),
+}
 
 // RemoteError is an error that another node answered with.
 type RemoteError struct {
