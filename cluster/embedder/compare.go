@@ -17,6 +17,9 @@ import (
 // Several embedders may have the name and the dimension of a collection's model, and yet make different vectors: a
 // fine-tuned model often keeps the name of its base. These candidates then embed one stored text, the sample, and the
 // one that reproduces its vector serves the collection. Each node compares for itself, and keeps the result in memory.
+//
+// A candidate gets no text or query until all candidates before it have answered with another vector. Users choose an
+// embedder also for where their texts may go, and an outage doesn't revoke that choice.
 
 const (
 	// sampleValidity is how long a node relies on a sample before it reads it again. The vectors may be replaced by
@@ -43,6 +46,9 @@ type comparison struct {
 	// digest identifies the sample, which isn't kept. answers has the candidates that were called for it, by name.
 	digest  sampleDigest
 	answers map[string]*answer
+	// suspect is the candidate that was free to embed although an earlier sample had left a doubt, or "". It may have
+	// made the present sample itself, so reproducing that proves nothing.
+	suspect string
 }
 
 // answer is the outcome of a candidate's latest call for a sample.
@@ -55,6 +61,9 @@ type answer struct {
 	err      error
 	failedAt time.Time
 }
+
+// differs reports whether the candidate has answered, and with another vector than the stored one.
+func (a *answer) differs() bool { return a.known && a.cosine < sameVectorCosine }
 
 // choice says which embedder serves a collection.
 type choice struct {
@@ -128,38 +137,37 @@ func (k *comparison) judge(candidates []*model) choice {
 	if k.digest == (sampleDigest{}) {
 		return choice{embedder: first, doubt: "no stored vector was found to compare them with"}
 	}
-	var best, silent string // the closest candidate, and the first one without a cosine
+	var best string // the closest candidate so far
 	var bestCosine float64
-	var failure error
-	allTried := true
 	for _, m := range candidates {
 		a := cmp.Or(k.answers[m.name], &answer{})
+		if !a.known {
+			// A candidate that is merely close may be a fine-tuned version of the silent one. The preferred candidate
+			// embeds all the same once the silent one has failed, because that may be gone for good.
+			return choice{
+				embedder: cmp.Or(best, m.name),
+				doubt:    fmt.Sprintf("%q has made no vector to compare", m.name),
+				hold:     best != first || a.err == nil,
+				err:      a.err,
+			}
+		}
 		// A later candidate must be closer by more than a rounding error.
 		isCloser := a.cosine > bestCosine+(1-sameVectorCosine)
-		switch {
-		case !a.known:
-			silent = cmp.Or(silent, m.name)
-			failure = cmp.Or(failure, a.err)
-			allTried = allTried && a.err != nil
-		case a.cosine >= sameModelCosine && isCloser:
+		if a.cosine >= sameModelCosine && isCloser {
 			best = m.name
 			bestCosine = a.cosine
 		}
+		if !a.differs() {
+			break
+		}
 	}
-	switch {
-	case bestCosine >= sameVectorCosine, best != "" && silent == "":
-		return choice{embedder: best}
-	case silent == "":
+	switch best {
+	case "":
 		return choice{embedder: first, doubt: "none of them reproduces a stored vector"}
+	case k.suspect:
+		return choice{embedder: best, doubt: "an earlier comparison couldn't tell which of them made the vectors"}
 	}
-	// A candidate that is merely close may be a fine-tuned version of the silent one. The preferred candidate embeds
-	// all the same once the others have failed, because they may be gone for good.
-	return choice{
-		embedder: cmp.Or(best, silent),
-		doubt:    fmt.Sprintf("%q has made no vector to compare", silent),
-		hold:     best != first || !allTried,
-		err:      failure,
-	}
+	return choice{embedder: best}
 }
 
 // awaitComparison runs the comparison of a collection's candidates if it is due, and waits for it.
@@ -224,22 +232,16 @@ func (e *Embedders) startComparison(c *snippet.Collection, candidates []*model) 
 }
 
 // compare reads the sample, and calls the candidates that haven't answered for it yet. It stops at the first one that
-// reproduces the vector, so the other servers get no text of a collection whose own embedder is right.
+// reproduces the vector or is silent.
 func (e *Embedders) compare(k *comparison, c *snippet.Collection, candidates []*model) {
 	sample, err := e.readSample(c)
-	k.mu.Lock()
-	k.readErr = err
-	if digest := digestOf(sample); err == nil && (k.answers == nil || digest != k.digest) {
-		k.digest = digest
-		k.answers = map[string]*answer{}
-	}
-	k.mu.Unlock()
+	k.noteSample(c, candidates, sample, err)
 	for _, m := range candidates {
 		if sample == nil {
 			break
 		}
 		e.ask(k, c, m, sample)
-		if k.confirms(m, candidates) {
+		if !k.differs(m) {
 			break
 		}
 	}
@@ -249,11 +251,35 @@ func (e *Embedders) compare(k *comparison, c *snippet.Collection, candidates []*
 	k.revision = c.Revision
 }
 
-// confirms reports whether a candidate is chosen beyond doubt.
-func (k *comparison) confirms(m *model, candidates []*model) bool {
+// noteSample records the outcome of readSample. Another sample needs new answers, but inherits a doubt.
+func (k *comparison) noteSample(c *snippet.Collection, candidates []*model, sample *embeddedText, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.judge(candidates) == choice{embedder: m.name}
+	k.readErr = err
+	if err != nil {
+		return
+	}
+	digest := digestOf(sample)
+	isNew := k.answers == nil || digest != k.digest
+	// A reembed that drops the vectors first keeps their space, and a follower may see nothing of it but the revision.
+	mayBeReplaced := sample == nil || k.readAt.IsZero() || c.Revision > k.revision
+	switch last := k.judge(candidates); {
+	case mayBeReplaced:
+		k.suspect = ""
+	case isNew && k.digest != (sampleDigest{}) && last.doubt != "" && !last.hold:
+		k.suspect = last.embedder
+	}
+	if isNew {
+		k.digest = digest
+		k.answers = map[string]*answer{}
+	}
+}
+
+// differs is answer.differs for a candidate that has been asked.
+func (k *comparison) differs(m *model) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.answers[m.name].differs()
 }
 
 // ask has a candidate embed the sample, unless it has done so. It waits only for the first call, and only for

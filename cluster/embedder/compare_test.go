@@ -29,6 +29,8 @@ var (
 type readableMemory struct {
 	*memory
 	readFails atomic.Bool
+	// firstIsEdited makes the first document the most recently written one.
+	firstIsEdited atomic.Bool
 }
 
 func (n *readableMemory) ReadCollection(
@@ -47,7 +49,11 @@ func (n *readableMemory) Documents(_ context.Context, _ uint32, q snippet.ListQu
 	from, _ := strconv.Atoi(q.Cursor)
 	count := int(n.collection().NextSnippet)
 	page := &snippet.ListPage{}
-	for number := from; number < min(from+q.Limit, count); number++ {
+	for position := from; position < min(from+q.Limit, count); position++ {
+		number := position
+		if q.Order == snippet.ByUpdated && n.firstIsEdited.Load() {
+			number = (position + 1) % count
+		}
 		page.Documents = append(page.Documents, snippet.Document{ID: strconv.Itoa(number)})
 	}
 	if from+q.Limit < count {
@@ -173,6 +179,7 @@ func TestTheEmbedderThatMadeTheVectorsServes(t *testing.T) {
 	tuned := candidateServer{vector: tunedVector}
 	other := candidateServer{vector: newVector}
 	down := candidateServer{recoversAfter: forGood}
+	renamed := candidateServer{options: Options{Model: "m:latest"}, vector: oldVector}
 	for _, test := range []struct {
 		name            string
 		local, previous candidateServer
@@ -181,7 +188,11 @@ func TestTheEmbedderThatMadeTheVectorsServes(t *testing.T) {
 		compared        int       // how many servers embed the sample; -1 if some fail
 	}{
 		{"an exact name", candidateServer{options: Options{Model: "tuned/m"}, vector: newVector}, old,
-			"previous", "", oldVector, 0},
+			"previous", "", oldVector, 2},
+		{"a similar name for the same model", renamed, old, "local", "", oldVector, 1},
+		{"a similar name beside a dead server", renamed, down, "local", "", oldVector, 1},
+		{"a tuned model beside a dead server", candidateServer{options: Options{Model: "tuned/m"}, vector: tunedVector},
+			down, "local", `"previous" has made no vector`, tunedVector, -1},
 		{"the same name", other, old, "previous", "", oldVector, 2},
 		{"two similar names", candidateServer{options: Options{Model: "a/m"}, vector: newVector},
 			candidateServer{options: Options{Model: "M:latest"}, vector: oldVector}, "previous", "", oldVector, 2},
@@ -191,11 +202,11 @@ func TestTheEmbedderThatMadeTheVectorsServes(t *testing.T) {
 		{"two servers with the same model", old, old, "local", "", oldVector, 1},
 		{"a quantized model", tuned, other, "local", "", tunedVector, 2},
 		{"neither", other, other, "local", "none of them reproduces", newVector, 2},
-		{"the new server is down", down, old, "previous", "", oldVector, -1},
+		{"the new server is down", down, old, "local", `"local" has made no vector`, nil, -1},
 		{"the old server is down", other, down, "previous", `"previous" has made no vector`, nil, -1},
 		{"both are down", down, down, "local", `"local" has made no vector`, nil, -1},
 		{"a close model beside a dead server", tuned, down, "local", `"previous" has made no vector`, tunedVector, -1},
-		{"a close stand-in for a dead server", down, tuned, "previous", `"local" has made no vector`, nil, -1},
+		{"a close stand-in for a dead server", down, tuned, "local", `"local" has made no vector`, nil, -1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -246,6 +257,63 @@ func TestAComparisonEndsWhenTheServerIsBack(t *testing.T) {
 			m.wantSearch(t, "previous", "")
 		})
 	}
+}
+
+func TestNoOtherServerGetsTextsWhileTheOwnOneIsSilent(t *testing.T) {
+	for _, own := range []candidateServer{{}, {hangs: true}, {options: Options{Model: "m:latest"}}} {
+		synctest.Test(t, func(t *testing.T) {
+			own.vector = oldVector
+			own.recoversAfter = 20 * time.Second
+			m := startModelChange(t, own, candidateServer{vector: oldVector}, "a secret")
+			m.memory.add(0, "written during the outage")
+			m.wantSearch(t, "local", `"local" has made no vector`)
+			time.Sleep(time.Minute)
+			m.wantSearch(t, "local", "")
+			if !m.memory.hasVector(1, oldVector) {
+				t.Error("the new text has no vector")
+			}
+			if calls := m.previous.count("a secret") + m.previous.count("written during the outage"); calls > 0 {
+				t.Errorf("the other server got %d texts", calls)
+			}
+		})
+	}
+}
+
+// The oldest text gets its vector last, as in a backlog, and from the embedder that is in doubt.
+func TestAnEmbedderInDoubtDoesNotConfirmItself(t *testing.T) {
+	for _, previous := range []candidateServer{{vector: newVector}, {recoversAfter: time.Hour}} {
+		synctest.Test(t, func(t *testing.T) {
+			own := candidateServer{vector: []float32{0.6, 0.8}}
+			if previous.vector == nil {
+				own.vector = tunedVector
+			}
+			m := startModelChange(t, own, previous, "first", "second")
+			m.wantSearch(t, "local", "the hits may be wrong")
+			m.memory.change(func(c *memoryCollection) { c.vectors[0] = snippet.VectorOf(own.vector) })
+			for range 2 {
+				time.Sleep(2 * sampleValidity)
+				m.wantSearch(t, "local", "the hits may be wrong")
+			}
+
+			// A reembed that drops the old vectors first keeps their space, and a follower may see only its result.
+			m.memory.change(func(c *memoryCollection) {
+				c.Revision++
+				c.vectors[1] = snippet.VectorOf(own.vector)
+			})
+			m.wantSearch(t, "local", "")
+		})
+	}
+}
+
+// The node has restarted since the embedder in doubt made a vector, and a short text is no better than an old one.
+func TestTheSampleIsTheLeastRecentlyWrittenText(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		other := candidateServer{vector: newVector}
+		m := startModelChange(t, other, other, "edited", strings.Repeat("long ", 300))
+		m.memory.firstIsEdited.Store(true)
+		m.memory.change(func(c *memoryCollection) { c.vectors[0] = snippet.VectorOf(newVector) })
+		m.wantSearch(t, "local", "none of them reproduces")
+	})
 }
 
 // The collection's own embedder has made all vectors then, and its record looks as before.

@@ -14,9 +14,6 @@ import (
 // This file finds the sample of compare.go: a stored text together with the vector that an embedder has made of it.
 
 const (
-	// shortSampleBytes is the length up to which the first text found is good enough. Short texts are the cheapest to
-	// embed, and the least likely to have been truncated.
-	shortSampleBytes = 1 << 10
 	// The first page of documents is short, because it usually has the sample.
 	firstSamplePage, laterSamplePages = 8, 100
 	// maxSampleDocuments limits the documents that are tried at either end of a collection. A leader begins a backlog
@@ -59,9 +56,10 @@ func (e *Embedders) readSample(c *snippet.Collection) (sample *embeddedText, err
 		if now.VectorSpace() != c.VectorSpace() || now.StaleBelow > 0 {
 			return errVectorsReplaced
 		}
-		sample, err = findSample(ctx, view, now, snippet.ByCreated)
+		// The least recently written text is the least likely to have got its vector after a change of the model.
+		sample, err = findSample(ctx, view, now, snippet.ByUpdated)
 		if sample == nil && err == nil {
-			sample, err = findSample(ctx, view, now, snippet.ByCreatedDesc)
+			sample, err = findSample(ctx, view, now, snippet.ByUpdatedDesc)
 		}
 		return err
 	}
@@ -82,13 +80,13 @@ func (e *Embedders) readSample(c *snippet.Collection) (sample *embeddedText, err
 	return sample, err
 }
 
-// findSample returns the first short text in the given order whose vector an embedder has made, or else the shortest
-// one on the first page that has any.
+// findSample returns a text whose vector an embedder has made, from the first document in the given order that has one.
+// It prefers a short text, which is cheaper to embed, and less likely to have been truncated.
 func findSample(
 	ctx context.Context, view snippet.Reader, c *snippet.Collection, order snippet.Order,
 ) (sample *embeddedText, err error) {
 	q := snippet.ListQuery{Order: order, Limit: firstSamplePage}
-	for listed := 0; sample == nil && listed < maxSampleDocuments; {
+	for listed := 0; listed < maxSampleDocuments; {
 		page, err := view.Documents(ctx, c.ID, q)
 		if err != nil {
 			return nil, err
@@ -100,13 +98,12 @@ func findSample(
 			}
 			for _, s := range snippets {
 				isShorter := sample == nil || len(s.Content) < len(sample.content)
-				if !isShorter || !isReproducible(&d, &s) {
-					continue
+				if isShorter && isReproducible(&d, &s) {
+					sample = &embeddedText{d.Title, s.Content, s.Vector}
 				}
-				sample = &embeddedText{d.Title, s.Content, s.Vector}
-				if len(s.Content) <= shortSampleBytes {
-					return sample, nil
-				}
+			}
+			if sample != nil {
+				return sample, nil
 			}
 		}
 		if page.NextCursor == "" {
@@ -116,7 +113,7 @@ func findSample(
 		q.Limit = laterSamplePages
 		q.Cursor = page.NextCursor
 	}
-	return sample, nil
+	return nil, nil
 }
 
 // isReproducible reports whether the embedder of a snippet would make its vector again. Earlier releases didn't

@@ -3,7 +3,6 @@ package embedder
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -69,9 +68,10 @@ func (e *Embedders) choose(c *snippet.Collection) choice {
 	return choice{embedder: candidates[0].name}
 }
 
-// candidates returns the embedders that may have made a collection's vectors, beginning with its own if that is one of
-// them. Those that have exactly the recorded model exclude those whose name is only similar. There are none if the
-// collection's own embedder is free to make the first vector.
+// candidates returns the embedders that may have made a collection's vectors, in the order in which they are asked: its
+// own, those that have exactly the recorded model, and those whose name is only similar. A similar name excludes none,
+// because servers spell one model differently, and the record has the spelling of the last one that stored a vector.
+// There are no candidates if the collection's own embedder is free to make the first vector.
 func (e *Embedders) candidates(c *snippet.Collection) []*model {
 	if c.Embedder == "" || c.StaleBelow > 0 { // vectors that are being dropped need no model
 		return nil
@@ -86,19 +86,22 @@ func (e *Embedders) candidates(c *snippet.Collection) []*model {
 	if stored.Model == "" || ownFits && (stored.Embedded == 0 || len(e.models) == 1) {
 		return nil
 	}
-	var fitting []*model
+	var fitting, similar []*model
 	if ownFits {
 		fitting = append(fitting, own)
 	}
 	for _, name := range e.Names() {
-		if m := e.models[name]; m != own && m.HasMade(stored.Model) && m.fits(&stored) == nil {
+		m := e.models[name]
+		if m == own || !m.HasMade(stored.Model) || m.fits(&stored) != nil {
+			continue
+		}
+		if isExactModel(m.Model, stored.Model) {
 			fitting = append(fitting, m)
+		} else {
+			similar = append(similar, m)
 		}
 	}
-	isOnlySimilar := func(m *model) bool { return !isExactModel(m.Model, stored.Model) }
-	if exact := slices.DeleteFunc(slices.Clone(fitting), isOnlySimilar); len(exact) > 0 {
-		fitting = exact
-	}
+	fitting = append(fitting, similar...)
 	// Fingerprints prove that the models are the same, and without vectors there is nothing to tell them apart.
 	isProven := len(fitting) > 0 && WeightsOf(fitting[0].Model) != "" && WeightsOf(stored.Model) != ""
 	if isProven || stored.Embedded == 0 {
