@@ -23,8 +23,9 @@ import (
 
 // A node embeds a text again if its exported vector names a different model than the collection uses. But a model
 // server may have been given new weights under the same name, which the node can't detect. So before an import stores
-// the first vector of a model, it has that vector's text embedded as a sample. If the two vectors differ, it leaves out
-// all vectors of that model, and the embedder makes new ones. If the model can't be asked, it keeps them and warns.
+// the first vector of a model, it has that vector's text embedded as a sample. If the two vectors clearly differ, it
+// leaves out all vectors of that model, and the embedder makes new ones. If they differ slightly, or if the model can't
+// be asked, it sends the vectors and warns.
 //
 // The sample is a temporary document. /v1/embeddings is off for most model servers, and a search adds the query's
 // prefix. An imported document can't be the sample either: a put keeps the stored vector of an unchanged text, so the
@@ -38,9 +39,11 @@ const (
 	defaultSampleTimeout = 20 * time.Second
 	// sampleDeleteTimeout bounds the deletion of a sample, which goes on after an interrupt.
 	sampleDeleteTimeout = 5 * time.Second
-	// sameModelCosine is the least cosine similarity of two vectors that one model makes of one text. It is below 1,
-	// because the results of a model server vary with its hardware and its batches.
-	sameModelCosine = 0.999
+	// sameWeightsCosine is the least cosine similarity of two vectors that the same weights make of one text. It is
+	// below 1, because the results of a model server vary with its hardware and its batches.
+	sameWeightsCosine = 0.999
+	// sameModelCosine is the least that a quantized copy of a model reaches. Package embedder has the same threshold.
+	sameModelCosine = 0.95
 )
 
 // modelCheck is what an import knows about the models of an export's vectors. Its zero value keeps all vectors.
@@ -104,12 +107,19 @@ func (r *importRun) checkModels(ctx context.Context, doc *wire.DocumentInput) er
 		r.models.isOutdated[s.Model] = isOutdated
 		if err != nil {
 			r.models.maySample = false
-			fmt.Fprintf(r.stderr, "warning: the export's vectors are kept, but couldn't be compared with the model: "+
-				"%s. If the model has changed since the export, run: snipctl collection reembed %s\n",
-				display.Clean(remote.Message(err)), r.name)
+			r.warnOfDoubt("the export's vectors couldn't be compared with the model: " +
+				display.Clean(remote.Message(err)))
 		}
 	}
 	return nil
+}
+
+// warnOfDoubt warns that the import sends vectors that may be outdated. It can't promise that they are stored, because
+// only the nodes know which names stand for the collection's model.
+func (r *importRun) warnOfDoubt(reason string) {
+	fmt.Fprintf(r.stderr, "warning: %s. They are kept if they name the collection's model; otherwise their texts are "+
+		"embedded again. If that model's weights have changed since the export, run: snipctl collection reembed %s\n",
+		reason, r.name)
 }
 
 // isOutdated reports whether the collection's embedder makes another vector than the one that a snippet of doc has.
@@ -133,11 +143,28 @@ func (r *importRun) isOutdated(ctx context.Context, doc *wire.DocumentInput, s w
 	if err != nil || made == nil {
 		return false, err
 	}
-	exported := vectorOf(s)
+	return r.compareSample(s.Model, vectorOf(s), made), nil
+}
+
+// compareSample reports whether a model's exported vectors are outdated, and tells the user of any difference.
+func (r *importRun) compareSample(model string, exported, made []float32) (isOutdated bool) {
+	subject := fmt.Sprintf("the vectors of the model %q", model)
+	const leftOut = "note: %s are left out, because the collection's embedder gives a sample another vector: %s\n"
 	if len(exported) != len(made) {
-		return true, nil
+		fmt.Fprintf(r.stderr, leftOut, subject, fmt.Sprintf("it has %d dimensions, not %d", len(made), len(exported)))
+		return true
 	}
-	return dot(exported, made) < sameModelCosine*math.Sqrt(dot(exported, exported)*dot(made, made)), nil
+	cosine := dot(exported, made) / math.Sqrt(dot(exported, exported)*dot(made, made))
+	similarity := fmt.Sprintf("the two have the cosine %.4f", cosine)
+	switch {
+	case cosine < sameModelCosine:
+		fmt.Fprintf(r.stderr, leftOut, subject, similarity)
+		return true
+	case cosine < sameWeightsCosine:
+		r.warnOfDoubt(subject + " differ slightly from the embedder's, as those of a quantized copy do: for a sample, " +
+			similarity)
+	}
+	return false
 }
 
 // embedSample returns the vector that the collection's embedder makes of a text, or nil if there is no embedder. The

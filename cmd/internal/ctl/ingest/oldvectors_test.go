@@ -1,6 +1,7 @@
 package ingest_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -21,7 +23,8 @@ import (
 // tunedModel is a model server whose weights can change while its name stays.
 type tunedModel struct {
 	weights, texts atomic.Int64
-	isDown         atomic.Bool
+	// isQuantized clears the low four bits of each component, which keeps the cosine between 0.95 and 0.999.
+	isQuantized, isDown atomic.Bool
 }
 
 func (m *tunedModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -35,6 +38,9 @@ func (m *tunedModel) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		m.texts.Add(1)
 		var vector []int8
 		for _, b := range sha256.Sum256(fmt.Append(nil, m.weights.Load(), text)) {
+			if m.isQuantized.Load() {
+				b &^= 0x0f
+			}
 			vector = append(vector, int8(b))
 		}
 		data = append(data, map[string]any{"index": i, "embedding": vector})
@@ -81,25 +87,43 @@ func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
 	embeddedCollection(t, original)
 	export := string(nodetest.Request(t, "GET", original+"/export", ""))
 
+	const (
+		dropped = `^note: the vectors of the model "words" are left out, .* cosine -?0\.\d{4}\n$`
+		similar = `^warning: the vectors of the model "words" differ slightly .* cosine 0\.99\d\d\b.*\n$`
+		unasked = `^warning: .* couldn't be compared .* kept if they name the collection's model.*\n$`
+	)
+	aboutComparison := regexp.MustCompile(`.*(warning:|cosine).*\n`)
 	count := 0
 	for _, tt := range []struct {
-		name            string
-		export          string
-		weights         int64
-		isDown, creates bool
+		name                         string
+		export                       string
+		weights                      int64
+		isQuantized, isDown, creates bool
 		// asked is how many texts the model gets, including the sample.
 		asked, reembedded int
+		// message matches what the import says about the comparison.
+		message string
 	}{
 		{name: "the same model", export: export, asked: 1},
-		{name: "other weights", export: export, weights: 1, asked: 1 + texts, reembedded: texts},
-		{name: "a new collection", export: export, weights: 1, creates: true, asked: 1 + texts, reembedded: texts},
+		{name: "other weights", export: export, weights: 1, asked: 1 + texts, reembedded: texts, message: dropped},
+		{name: "a quantized copy", export: export, isQuantized: true, creates: true, asked: 1, message: similar},
+		{
+			name: "a new collection", export: export, weights: 1, creates: true,
+			asked: 1 + texts, reembedded: texts, message: dropped,
+		},
 		{name: "an edited text", export: strings.Replace(export, "apple", "fig", 1), asked: 2, reembedded: 1},
 		{name: "an edited title", export: strings.Replace(export, "Fruit", "Food", 1), asked: 4, reembedded: 3},
 		{
 			name:   "one vector of another model",
 			export: strings.Replace(export, `"model":"words"`, `"model":"other"`, 1), asked: 3, reembedded: 1,
 		},
-		{name: "the model is down", export: export, weights: 1, isDown: true},
+		{name: "the model is down", export: export, weights: 1, isDown: true, message: unasked},
+		// This row is the last, because it leaves texts that the model would get once it is up.
+		{
+			name:   "the model is down, and the export names another",
+			export: strings.ReplaceAll(export, `"model":"words"`, `"model":"other"`), isDown: true,
+			reembedded: texts, message: unasked,
+		},
 	} {
 		for _, flags := range [][]string{nil, {"--only-missing"}} {
 			t.Run(fmt.Sprint(tt.name, flags), func(t *testing.T) {
@@ -112,6 +136,7 @@ func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
 					nodetest.Request(t, "PUT", f.URL(), `{"embedder":"words"}`)
 				}
 				model.weights.Store(tt.weights)
+				model.isQuantized.Store(tt.isQuantized)
 				model.isDown.Store(tt.isDown)
 				model.texts.Store(0)
 				var messages output
@@ -123,7 +148,13 @@ func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				c := embeddedCollection(t, f.URL())
+				if !tt.isDown {
+					embeddedCollection(t, f.URL())
+				}
+				c := nodetest.Decode[wire.Collection](t, nodetest.Request(t, "GET", f.URL(), ""))
+				if tt.isDown && int(c.Embedded) != texts-tt.reembedded {
+					t.Errorf("%d vectors are kept, want %d", c.Embedded, texts-tt.reembedded)
+				}
 				if c.Documents != 2 || c.Snippets != texts || report.Documents != 2 {
 					t.Errorf("the collection is %+v after %+v", c, report)
 				}
@@ -131,7 +162,8 @@ func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
 					t.Errorf("the model got %d texts, and %d vectors were dropped; want %d and %d",
 						asked, report.Reembedded, tt.asked, tt.reembedded)
 				}
-				if warned := strings.Count(messages.String(), "warning:"); warned > 1 || (warned == 1) != tt.isDown {
+				said := strings.Join(aboutComparison.FindAllString(messages.String(), -1), "")
+				if !regexp.MustCompile(cmp.Or(tt.message, "^$")).MatchString(said) {
 					t.Errorf("the messages are:\n%s", &messages)
 				}
 			})
