@@ -316,7 +316,7 @@ class Client(_Client[Connections, Collection]):
         return self._run(list_collections(self._cluster))
 
     def close(self) -> None:
-        """Close the connections. Any thread may do so, and calls that other threads are making then fail."""
+        """Close the connections. Any thread may do so, and calls that other threads are making may fail."""
         self._http.close()
 
     def __enter__(self) -> Client:
