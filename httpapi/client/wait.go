@@ -29,7 +29,7 @@ const waitEndedEarly = "the write is stored, but the wait for its vectors has en
 // callAndWait is like call, for a write with WaitEmbedded. The parameter in is the request's body. The write is already
 // stored when polling begins, so a failed poll causes a warning instead of an error.
 func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
-	w := &vectorWait{client: c, write: r, began: time.Now(), keepsTitles: keepsTitles(in)}
+	w := &vectorWait{client: c, write: r, began: time.Now(), onlyTexts: onlyTexts(in)}
 	out, header, meta, err := callWithHeader[T](ctx, c, r)
 	if err != nil || meta.Status != http.StatusAccepted || strings.Contains(meta.Warning, "has no embedder") {
 		return out, meta, err
@@ -53,14 +53,14 @@ type vectorWait struct {
 	write    *request
 	began    time.Time
 	portions []*portion
-	// keepsTitles is set if the write can't change a document's title.
-	keepsTitles bool
+	// onlyTexts is set if the write adds or changes single texts, and neither puts a document nor sets a title.
+	onlyTexts bool
 	// revision is that of the write, or 0 if its result has none.
 	revision uint64
 }
 
-// keepsTitles returns vectorWait.keepsTitles for the body of a write.
-func keepsTitles(in any) bool {
+// onlyTexts returns vectorWait.onlyTexts for the body of a write.
+func onlyTexts(in any) bool {
 	switch in := in.(type) {
 	case wire.SnippetInput, wire.SnippetPatch, wire.SnippetsInput:
 		return true
@@ -73,8 +73,8 @@ func keepsTitles(in any) bool {
 }
 
 // missingAfterWrite returns how many of a document's texts lacked a vector right after the write. A text with an
-// earlier revision than the write's has kept the vector that it had, unless the title is new. A new title changes no
-// text's revision, but shows in earlier texts that lack their vectors.
+// earlier revision than the write's normally had its vector. But if some earlier texts lack theirs after a put or a new
+// title, the others may have got theirs while the node waited, so all texts count.
 func (w *vectorWait) missingAfterWrite(doc *wire.Document) int {
 	kept := 0
 	for _, s := range doc.Snippets {
@@ -82,7 +82,7 @@ func (w *vectorWait) missingAfterWrite(doc *wire.Document) int {
 		switch {
 		case isEarlier && s.Embedded:
 			kept++
-		case isEarlier && !w.keepsTitles && doc.Title != "":
+		case isEarlier && !w.onlyTexts:
 			return len(doc.Snippets)
 		}
 	}

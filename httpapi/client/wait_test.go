@@ -21,11 +21,12 @@ type slowEmbedder struct {
 	stopsAfter int
 	// warning comes with the response to the write.
 	warning string
+	title   string
 }
 
 func (e slowEmbedder) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
-	doc := wire.Document{ID: "a", Title: "Chat", Revision: 7, Snippets: make([]wire.Snippet, 20)}
+	doc := wire.Document{ID: "a", Title: e.title, Revision: 7, Snippets: make([]wire.Snippet, 20)}
 	embedded := e.old + min(int(time.Since(e.began)/(5*time.Second)), e.stopsAfter)
 	for i := range doc.Snippets {
 		doc.Snippets[i] = wire.Snippet{Embedded: i < embedded, Revision: doc.Revision}
@@ -101,7 +102,8 @@ func TestVectorsFromBeforeAWriteAreNoProgress(t *testing.T) {
 		{"a split append", wire.SnippetsInput{Snippets: texts, Split: true}, slowEmbedder{earlier: 15, old: 15}, 10},
 		{"a batch of appends", batch, slowEmbedder{earlier: 19, old: 18}, 10},
 		{"a put that adds a text", wire.DocumentInput{}, slowEmbedder{earlier: 19, old: 19}, 10},
-		{"a put with a new title", wire.DocumentInput{}, slowEmbedder{earlier: 20, old: 1}, 30},
+		{"a put with a new title", wire.DocumentInput{}, slowEmbedder{earlier: 20, old: 1, title: "Chat"}, 30},
+		{"a repeated put without a title", wire.DocumentInput{}, slowEmbedder{earlier: 20, old: 1}, 30},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tt.node.began = time.Now()

@@ -333,7 +333,7 @@ def test_a_wait_follows_the_progress(
         *((call, "Chat", [True, True], 30) for call in ("put", "append", "put_file", "batch", "remember")),
         ("append", "Chat", [True, False], 30),
         ("batch of appends", "Chat", [True, False], 30),
-        ("put", "", [True, False], 30),
+        ("put", "", [True, False], 60),  # the first text may have got its vector while the node waited
         ("put", "A new title, under which one text has been embedded again", [True, False], 60),
     ],
 )

@@ -101,8 +101,8 @@ class Collection {
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
-        const setsTitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
-        const vectorWait = new waiting_js_1.VectorWait(this.#scope, call, { keepsTitles: !setsTitles });
+        const putsOrRetitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
+        const vectorWait = new waiting_js_1.VectorWait(this.#scope, call, { onlyTexts: !putsOrRetitles });
         try {
             const puts = converted.flatMap(({ doc }) => doc ?? []);
             const request = { path: "/batch", body, wait: wait === "embedded", ...call };

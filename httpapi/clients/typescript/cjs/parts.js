@@ -25,7 +25,7 @@ function putInput(scope, { id, fields, bytes }, options) {
 }
 async function storeTexts(scope, { wait, ...request }, id, bytes) {
     const { method, body, timeout = scope.transport.timeout } = request;
-    const vectorWait = new waiting_js_1.VectorWait(scope, request, { keepsTitles: method === "POST" });
+    const vectorWait = new waiting_js_1.VectorWait(scope, request, { onlyTexts: method === "POST" });
     const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
     try {
         const whole = { ...request, shared, wait: wait === "embedded", timeout: sizeFactor(bytes) * timeout };

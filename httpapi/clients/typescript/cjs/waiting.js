@@ -11,11 +11,11 @@ class VectorWait {
     #call;
     #began = performance.now();
     #gaveUp = false;
-    #keepsTitles;
+    #onlyTexts;
     #revision = 0;
-    constructor(scope, { timeout = scope.ownTimeout, signal }, { keepsTitles = false } = {}) {
+    constructor(scope, { timeout = scope.ownTimeout, signal }, { onlyTexts = false } = {}) {
         this.#scope = scope;
-        this.#keepsTitles = keepsTitles;
+        this.#onlyTexts = onlyTexts;
         this.#call = { timeout, signal };
     }
     async after({ status, headers, body }, written) {
@@ -91,11 +91,11 @@ class VectorWait {
         portion.missing = Math.min(before, missing.length);
         return missing.length < before;
     }
-    #missingAfterWrite({ title, revision, snippets }) {
+    #missingAfterWrite({ revision, snippets }) {
         const earlier = snippets.filter((text) => text.revision < (this.#revision || revision));
         const kept = earlier.filter(({ embedded }) => embedded).length;
-        const mayBeRetitled = !this.#keepsTitles && title !== "" && kept < earlier.length;
-        return mayBeRetitled ? snippets.length : snippets.length - kept;
+        const mayAllBeNew = !this.#onlyTexts && kept < earlier.length;
+        return mayAllBeNew ? snippets.length : snippets.length - kept;
     }
     #advanceSession() {
         const query = new URLSearchParams({ limit: "1" });

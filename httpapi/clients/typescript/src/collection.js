@@ -194,8 +194,8 @@ export class Collection {
     const { converted, hadVectors } = operationsOf(operations, this.#scope.owner, this.#scope.transport);
     const body = { operations: converted };
     if (body.operations.length === 0) return [];
-    const setsTitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
-    const vectorWait = new VectorWait(this.#scope, call, { keepsTitles: !setsTitles });
+    const putsOrRetitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
+    const vectorWait = new VectorWait(this.#scope, call, { onlyTexts: !putsOrRetitles });
     try {
       const puts = converted.flatMap(({ doc }) => doc ?? []);
       const request = { path: "/batch", body, wait: wait === "embedded", ...call };

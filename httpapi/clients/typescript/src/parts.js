@@ -70,7 +70,7 @@ export function putInput(scope, { id, fields, bytes }, options) {
  */
 export async function storeTexts(scope, { wait, ...request }, id, bytes) {
   const { method, body, timeout = scope.transport.timeout } = request;
-  const vectorWait = new VectorWait(scope, request, { keepsTitles: method === "POST" });
+  const vectorWait = new VectorWait(scope, request, { onlyTexts: method === "POST" });
   // The first part reuses the idempotency key of the whole write. An earlier attempt through another node may have
   // stored everything, and the first part must not be applied on top of that.
   const shared = { key: newID(), mayBeApplied: false };

@@ -25,17 +25,17 @@ export class VectorWait {
   #call;
   #began = performance.now();
   #gaveUp = false;
-  #keepsTitles;
+  #onlyTexts;
   #revision = 0; // of the write, if its response has one
 
   /**
    * @param {Scope} scope
    * @param {CallOptions} options
-   * @param {{ keepsTitles?: boolean }} [write] keepsTitles says that the write can't change a document's title
+   * @param {{ onlyTexts?: boolean }} [write] onlyTexts says that the write neither puts a document nor sets a title
    */
-  constructor(scope, { timeout = scope.ownTimeout, signal }, { keepsTitles = false } = {}) {
+  constructor(scope, { timeout = scope.ownTimeout, signal }, { onlyTexts = false } = {}) {
     this.#scope = scope;
-    this.#keepsTitles = keepsTitles;
+    this.#onlyTexts = onlyTexts;
     this.#call = { timeout, signal };
   }
 
@@ -152,16 +152,16 @@ export class VectorWait {
 
   /**
    * Returns how many of a document's texts lacked a vector right after the write. A text with an earlier revision than
-   * the write's has kept the vector that it had, unless the title is new. A new title changes no text's revision, but
-   * shows in earlier texts that lack their vectors.
+   * the write's normally had its vector. But if some earlier texts lack theirs after a put or a new title, the others
+   * may have got theirs while the node waited, so all texts count.
    *
-   * @param {{ title: string, revision: number, snippets: { revision: number, embedded: boolean }[] }} doc
+   * @param {{ revision: number, snippets: { revision: number, embedded: boolean }[] }} doc
    */
-  #missingAfterWrite({ title, revision, snippets }) {
+  #missingAfterWrite({ revision, snippets }) {
     const earlier = snippets.filter((text) => text.revision < (this.#revision || revision));
     const kept = earlier.filter(({ embedded }) => embedded).length;
-    const mayBeRetitled = !this.#keepsTitles && title !== "" && kept < earlier.length;
-    return mayBeRetitled ? snippets.length : snippets.length - kept;
+    const mayAllBeNew = !this.#onlyTexts && kept < earlier.length;
+    return mayAllBeNew ? snippets.length : snippets.length - kept;
   }
 
   /** Advances the session to the newest log index, so that later reads see the vectors even on a lagging node. */

@@ -115,7 +115,8 @@ test("vectors from before a write are no progress", async (t) => {
     ...["put", "append", "putFile", "batch", "remember"].map((name) => ({ call: name })),
     { call: "append", earlier: [true, false] },
     { call: "batch", args: [[{ op: "append", id: "n1", content: "text" }]], earlier: [true, false] },
-    { call: "put", title: "", earlier: [true, false] },
+    // The first text may have got its vector while the node waited.
+    { call: "put", title: "", earlier: [true, false], ends: 60 },
     { call: "put", title: "A new title, under which one text is embedded again", earlier: [true, false], ends: 60 },
   ]) {
     const result = { id: "n1", title, revision: 7, results: [], documents: 1, ids: ["n1"] };

@@ -231,7 +231,7 @@ class Calls(FactCalls, UploadCalls):
         id = identifier(id)
         body = given({"snippets": snippets(as_texts(text), vectors, model), "split": split or None})
         request = self._request("POST", f"{doc_path(id)}/snippets", body, query={"wait": wait} if wait else None)
-        vector_wait = VectorWait(self, keeps_titles=True)
+        vector_wait = VectorWait(self, only_texts=True)
         reply = yield from self._by_id(request, check=id)
         yield from vector_wait.after(reply, [(self.owner, [id])])
 
@@ -306,8 +306,8 @@ class Calls(FactCalls, UploadCalls):
         if not body:
             return []
         request = self._request("POST", "/batch", {"operations": body}, query={"wait": wait} if wait else None)
-        sets_titles = any("doc" in one or "title" in one.get("patch", ()) for one in body)
-        vector_wait = VectorWait(self, keeps_titles=not sets_titles)
+        puts_or_retitles = any("doc" in one or "title" in one.get("patch", ()) for one in body)
+        vector_wait = VectorWait(self, only_texts=not puts_or_retitles)
         try:
             reply = yield from self._settings.write(request)
         except Error as error:

@@ -39,9 +39,9 @@ class VectorWait:
     gives up once no new vector has arrived for the length of the default timeout.
     """
 
-    def __init__(self, scope: Scope, *, keeps_titles: bool = False) -> None:
+    def __init__(self, scope: Scope, *, only_texts: bool = False) -> None:
         self._scope = scope
-        self._keeps_titles = keeps_titles
+        self._only_texts = only_texts  # the write neither puts a document nor sets a title
         self._revision = 0  # of the write, if its response has one
         self._began = monotonic()
         self._gave_up = False
@@ -139,14 +139,14 @@ class VectorWait:
     def _missing_after_write(self, doc: dict[str, Any]) -> int:
         """Return how many of a document's texts lacked a vector right after the write.
 
-        A text with an earlier revision than the write's has kept the vector that it had, unless the title is new. A new
-        title changes no text's revision, but shows in earlier texts that lack their vectors.
+        A text with an earlier revision than the write's normally had its vector. But if some earlier texts lack theirs
+        after a put or a new title, the others may have got theirs while the node waited, so all texts count.
         """
         texts = doc.get("snippets", ())
         revision = self._revision or doc["revision"]
         earlier = [text["embedded"] for text in texts if text.get("revision", revision) < revision]
-        may_be_retitled = not self._keeps_titles and doc.get("title") and not all(earlier)
-        return len(texts) if may_be_retitled else len(texts) - earlier.count(True)
+        may_all_be_new = not self._only_texts and not all(earlier)
+        return len(texts) if may_all_be_new else len(texts) - earlier.count(True)
 
     def _warn(self, reason: str) -> bool:
         warn(
