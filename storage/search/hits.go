@@ -24,8 +24,10 @@ type foundDocument struct {
 	indexes map[uint64]int
 	// isConversation caches the result of searcher.isConversation.
 	isConversation *bool
-	// paging is nil until placeOf needs it.
-	paging *paging
+	// paging and hasPlaces are valid once placeOf has set knowsPaging. The metadata may be large, so a search derives
+	// them once for all hits and neighbours in the document.
+	paging                 snippet.Paging
+	hasPlaces, knowsPaging bool
 }
 
 // document returns the document of a snippet, or nil if the view has no such snippet.

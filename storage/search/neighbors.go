@@ -55,37 +55,18 @@ func (x *searcher) neighbors(d *foundDocument, from, to int) ([]snippet.Neighbor
 	return found, nil
 }
 
-// paging is what a document's metadata says about the places of its snippets. The metadata may be large, so a search
-// scans it once for all hits and neighbours in the document.
-type paging struct {
-	// metadata stands in for the document's in snippet.PlaceOf. It has only the format, if that has pages or slides.
-	metadata  []byte
-	hasPlaces bool
-}
-
-func pagingOf(d *snippet.Document) *paging {
-	switch {
-	case snippet.PlaceOf(d.Metadata, "# Page 1").Page > 0:
-		return &paging{[]byte(`{"format":"pdf"}`), d.HasPlaces()}
-	case snippet.PlaceOf(d.Metadata, "# Slide 1").Slide > 0:
-		return &paging{[]byte(`{"format":"powerpoint"}`), d.HasPlaces()}
-	}
-	return &noPaging
-}
-
-// noPaging is shared by all documents that have neither pages nor slides.
-var noPaging paging
-
 // placeOf returns the page or slide of a snippet. The snippet's own heading nearly always names the place, so nothing
 // has to be read. But an upload splits a snippet that exceeds the model's window, and only the first part keeps the
 // heading. For a later part, placeOf reads the preceding snippets until it finds the heading. d.shown must be set.
 func (x *searcher) placeOf(d *foundDocument, index int, content string) (snippet.Place, error) {
 	var none snippet.Place
-	if d.paging == nil {
-		d.paging = pagingOf(d.shown)
+	if !d.knowsPaging {
+		d.paging = snippet.PagingOf(d.shown.Metadata)
+		d.hasPlaces = d.paging != snippet.Paging{} && d.shown.HasPlaces()
+		d.knowsPaging = true
 	}
-	place := snippet.PlaceOf(d.paging.metadata, content)
-	if place != none || index == 0 || !d.paging.hasPlaces {
+	place := d.paging.PlaceOf(content)
+	if place != none || index == 0 || !d.hasPlaces {
 		return place, nil
 	}
 	for i := index - 1; i >= max(index-maxCuts, 0) && place == none; i-- {
@@ -101,7 +82,7 @@ func (x *searcher) placeOf(d *foundDocument, index int, content string) (snippet
 		if !mayEndAtCut(previous.Content) {
 			break
 		}
-		place = snippet.PlaceOf(d.paging.metadata, string(previous.Content))
+		place = d.paging.PlaceOf(string(previous.Content))
 	}
 	return place, nil
 }

@@ -21,19 +21,35 @@ type Place struct{ Page, Slide int }
 // PlaceOf returns the page or slide that a snippet's heading names, or the zero Place. metadata is the document's
 // metadata, in canonical form.
 func PlaceOf(metadata []byte, content string) Place {
-	if n := headingNumber(content, "# Page ", "\n"); n > 0 && hasFormat(metadata, formatPDF) {
-		return Place{Page: n}
+	if !strings.HasPrefix(content, "# ") { // most texts have no heading, and need no scan of the metadata
+		return Place{}
 	}
-	if n := headingNumber(content, "# Slide ", "\n: "); n > 0 && hasFormat(metadata, formatSlides) {
-		return Place{Slide: n}
+	return PagingOf(metadata).PlaceOf(content)
+}
+
+// Paging says whether a document's format has pages or slides. It saves scanning the metadata, which may be large, for
+// each snippet. The zero Paging has neither.
+type Paging struct{ hasPages, hasSlides bool }
+
+// PagingOf returns the Paging of a document. metadata is the document's metadata, in canonical form.
+func PagingOf(metadata []byte) Paging {
+	return Paging{hasPages: hasFormat(metadata, formatPDF), hasSlides: hasFormat(metadata, formatSlides)}
+}
+
+// PlaceOf returns the page or slide that a snippet's heading names, or the zero Place.
+func (p Paging) PlaceOf(content string) Place {
+	switch {
+	case p.hasPages:
+		return Place{Page: headingNumber(content, "# Page ", "\n")}
+	case p.hasSlides:
+		return Place{Slide: headingNumber(content, "# Slide ", "\n: ")}
 	}
 	return Place{}
 }
 
 // HasPlaces reports whether the document is an imported file with pages or slides.
 func (d *Document) HasPlaces() bool {
-	paged := hasFormat(d.Metadata, formatPDF) || hasFormat(d.Metadata, formatSlides)
-	return paged && member(d.Metadata, []byte(`"path"`)) != nil
+	return PagingOf(d.Metadata) != Paging{} && member(d.Metadata, []byte(`"path"`)) != nil
 }
 
 func hasFormat(metadata []byte, format string) bool {
