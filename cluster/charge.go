@@ -153,8 +153,8 @@ func isLight(cost command.Cost) bool {
 
 func tooMuchMemory(needed, limit int64) error {
 	return &contract.CostError{Detail: fmt.Sprintf("this write would take about %d MiB of each node's memory for the "+
-		"data that it stores, rewrites, deletes or returns, and one write may take %d MiB. Change fewer documents at "+
-		"once, divide a large document into several, or raise --memory-limit on all nodes", needed>>20+1, limit>>20)}
+		"data that it stores, rewrites, deletes or returns, and one write may take %d MiB. Divide the batch, or the "+
+		"document if it is a large one, or raise --memory-limit on all nodes", needed>>20+1, limit>>20)}
 }
 
 // withdraw removes the proposals with a verdict from those in flight, and returns the rest.

@@ -246,7 +246,8 @@ func (e *estimate) addRows(d *documentSize, rows int) {
 // dropSnippets counts the deletion of the rows of all snippets of a document.
 func (e *estimate) dropSnippets(d *documentSize) {
 	e.rows += snippetRows * d.snippets
-	e.valueBytes += d.snippets * d.keyBytes / 2 // only the key of the meta row has the id, and none has the owner
+	// Two of these keys have the owner, and none has the id. A deleted key is copied less often than a value.
+	e.valueBytes += d.snippets * d.keyBytes / 2
 	e.oldSnippets += d.snippets
 }
 

@@ -95,6 +95,7 @@ func manyFields(m *machine) int {
 func longNames(m *machine) string {
 	id := strings.Repeat("d", snippet.MaxIDBytes)
 	put := ownedDoc(id, strings.Repeat("o", snippet.MaxOwnerBytes), times(snippet.MaxSnippets, embedded("x", 2))...)
+	put.GetPutDocument().Owner.Type = strings.Repeat("t", snippet.MaxOwnerBytes)
 	put.GetPutDocument().Metadata = listOfNumbers(0)
 	m.must(put)
 	return id

@@ -188,7 +188,7 @@ func countDocuments(ctx context.Context, g Group) (documents uint64, err error) 
 }
 
 // addShardProblems adds to this node's status what its Raft group doesn't know: that its shard is excluded, that its
-// copy of the catalog is stale, or that its migration waits for a format level.
+// copy of the catalog is stale, or that its migration waits for the operator.
 func (s *Shards) addShardProblems(n *wire.NodeStatus) {
 	if err := s.catalog.excluded(); err != nil {
 		n.Errors = append(n.Errors, err.Error())

@@ -112,9 +112,19 @@ func shardsTable(shards []wire.ShardStatus) *table {
 			bytes = display.Size(s.Bytes)
 		}
 		t.add(s.Name, s.State, fmt.Sprintf("%d of %d", up, len(s.Nodes)), orDash(s.Leader), s.Slots, documents, bytes,
-			orDash(moving(s)), orDash(s.Error))
+			orDash(moving(s)), orDash(cmp.Or(s.Error, obstaclesToMoving(s))))
 	}
 	return t
+}
+
+// obstaclesToMoving returns the errors of the leader of a shard whose slots are leaving. The leader moves the
+// documents, so only it knows what holds them up.
+func obstaclesToMoving(s wire.ShardStatus) string {
+	at := slices.IndexFunc(s.Nodes, func(n wire.NodeStatus) bool { return n.ID == s.Leader })
+	if s.Leaving == 0 || at < 0 {
+		return ""
+	}
+	return strings.Join(s.Nodes[at].Errors, "; ")
 }
 
 // moving describes the slots that are moving from and to a shard.

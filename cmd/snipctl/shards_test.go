@@ -155,3 +155,18 @@ func TestABackupAsksNoNodeThatIsDown(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// A move that waits for the operator would otherwise look as if it were about to end.
+func TestShardsSaysWhatHoldsUpAMove(t *testing.T) {
+	const obstacle = `document "d" of collection "c" is too large to move`
+	for leaving, want := range map[int]bool{0: false, 128: true} {
+		nodes := []wire.NodeStatus{{ID: "n1"}, {ID: "n2", Errors: []string{obstacle}}}
+		var out strings.Builder
+		if err := shardsTable([]wire.ShardStatus{{Leader: "n2", Leaving: leaving, Nodes: nodes}}).render(&out); err != nil {
+			t.Fatal(err)
+		}
+		if strings.Contains(out.String(), obstacle) != want {
+			t.Errorf("with %d leaving slots, the table is:\n%s", leaving, out.String())
+		}
+	}
+}

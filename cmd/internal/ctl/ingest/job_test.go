@@ -25,6 +25,10 @@ func TestImportProgress(t *testing.T) {
 	if got := r.line(10*time.Second, time.Time{}); got != want+", no answer from the cluster for 1m0s" {
 		t.Errorf("got %q", got)
 	}
+	r.setSampling(true)
+	if got := r.line(10*time.Second, time.Time{}); got != want+", waiting for the collection's model for 1m0s" {
+		t.Errorf("during a sample, got %q", got)
+	}
 }
 
 // A small file is read to its end before the first result arrives.

@@ -117,6 +117,8 @@ type importRun struct {
 	report  Report
 	sent    []sentDocument // documents that await their result, in order
 	waiting time.Time      // since when the cluster has not answered; zero while the source is read
+	// sampling is set while the import waits for the collection's model to embed a sample.
+	sampling bool
 }
 
 // run imports everything from the document with this number on.
@@ -169,7 +171,9 @@ func (r *importRun) send(ctx context.Context, from int) error {
 		case len(r.sent) > 0: // what is left without a result is a large document
 			err = r.sendLarge(ctx)
 		case r.ahead != nil:
+			r.setSampling(true)
 			err = r.checkModels(ctx, &r.ahead.Doc)
+			r.setSampling(false)
 		default:
 			return nil
 		}
@@ -339,6 +343,12 @@ func (r *importRun) count(add func(*Report)) {
 	add(&r.report)
 }
 
+func (r *importRun) setSampling(sampling bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.sampling = sampling
+}
+
 // wait sets r.waiting.
 func (r *importRun) wait(since time.Time) {
 	r.mu.Lock()
@@ -386,6 +396,8 @@ func (r *importRun) line(elapsed time.Duration, refusedAt time.Time) string {
 	case r.waiting.IsZero() || waited < silence:
 	case refusedAt.After(r.waiting):
 		line += fmt.Sprintf(", refused by the cluster for %s", waited.Round(time.Second))
+	case r.sampling:
+		line += fmt.Sprintf(", waiting for the collection's model for %s", waited.Round(time.Second))
 	default:
 		line += fmt.Sprintf(", no answer from the cluster for %s", waited.Round(time.Second))
 	}
