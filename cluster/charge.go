@@ -32,7 +32,7 @@ const (
 	sharedWorkPerByte = time.Microsecond
 )
 
-// EntryCosts let a leader bound what applying an entry takes. It assumes that all members have as much memory as it has.
+// EntryCosts let a leader bound what applying an entry takes. It assumes that all members have as much memory.
 type EntryCosts struct {
 	// Estimate returns the cost of a command that is applied next, and dated ms.
 	Estimate func(ctx context.Context, c *command.Command, ms int64) (command.Cost, error)

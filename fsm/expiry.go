@@ -43,7 +43,7 @@ func (f *FSM) Expired(ctx context.Context, ms int64) (*command.Command, error) {
 	return f.expiredTombstones(ctx, v, collections)
 }
 
-// expiredStep returns as many of a collection's expired documents as one step deletes, but at least one if there is any.
+// expiredStep returns as many of a collection's expired documents as one step deletes, and at least one if any.
 func (f *FSM) expiredStep(
 	ctx context.Context, v *View, c *snippet.Collection, ms int64,
 ) (found []*command.FoundDocument, err error) {

@@ -180,7 +180,7 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 	return steps, next, nil
 }
 
-// withoutContents returns an idempotency row after dropContents. Only the row of a batch can be too large for a command.
+// withoutContents returns an idempotency row after dropContents. Only a batch's row can be too large for a command.
 func withoutContents(row []byte) ([]byte, error) {
 	request, r, err := decodeRow(row)
 	if err != nil {

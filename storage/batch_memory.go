@@ -33,8 +33,8 @@ func (b *Batch) Bytes() int {
 }
 
 // OnGrowth sets a function that is called whenever the batch has grown by some MiB, before much text is added to an
-// index that has a backlog, and before a large batch is handed to RocksDB. bytes is how much more memory the commit will
-// take. mayWait is false in the last case, because the commit then holds a lock that the index needs for its flush.
+// index that has a backlog, and before a large batch is handed to RocksDB. bytes is how much more memory the commit
+// will take. mayWait is false in the last case, because the commit then holds a lock that the index needs to flush.
 func (b *Batch) OnGrowth(makeRoom func(bytes int64, mayWait bool)) { b.makeRoom = makeRoom }
 
 // checkGrowth announces the memory that the batch will need, if it has grown enough since the last time. soon is what
@@ -70,8 +70,8 @@ func (st *Store) IndexBacklog() int64 {
 	return int64(IndexPeak * float64(db.words.Overflow()))
 }
 
-// yieldToIndex lets the process wait for the text index before the batch adds to its backlog. This is backpressure, like
-// RocksDB's write stalls. The caller must not hold DB.commits, which a flush needs.
+// yieldToIndex lets the process wait for the text index before the batch adds to its backlog. This is backpressure,
+// like RocksDB's write stalls. The caller must not hold DB.commits, which a flush needs.
 func (b *Batch) yieldToIndex() {
 	if b.makeRoom == nil || b.failed != nil || b.db.words == nil || b.db.words.Overflow() == 0 {
 		return
