@@ -306,7 +306,7 @@ func (e *estimate) deleteOwner(owner snippet.Owner) {
 		e.deletedOwners = map[target]bool{}
 	}
 	e.deletedOwners[key] = true
-	if e.coll == nil {
+	if e.coll == nil || e.ownerDocuments == e.rules.maxOwnerDocs {
 		return
 	}
 	// An earlier mutation may have deleted a listed document. The state machine then gets to one more.

@@ -49,6 +49,10 @@ type comparison struct {
 	// suspect is the candidate that was free to embed although an earlier sample had left a doubt, or "". It may have
 	// made the present sample itself, so reproducing that proves nothing.
 	suspect string
+	// mayBeReplaced is set if all vectors may have been replaced since the last sample that could be read.
+	mayBeReplaced bool
+	// exact is the first candidate that has exactly the recorded model, or "".
+	exact string
 }
 
 // answer is the outcome of a candidate's latest call for a sample.
@@ -135,7 +139,7 @@ func (k *comparison) judge(candidates []*model) choice {
 		return choice{embedder: first, doubt: "they have not been compared yet", hold: true}
 	}
 	if k.digest == (sampleDigest{}) {
-		return choice{embedder: first, doubt: "no stored vector was found to compare them with"}
+		return choice{embedder: cmp.Or(k.exact, first), doubt: "no stored vector was found to compare them with"}
 	}
 	var best string // the closest candidate so far
 	var bestCosine float64
@@ -143,11 +147,12 @@ func (k *comparison) judge(candidates []*model) choice {
 		a := cmp.Or(k.answers[m.name], &answer{})
 		if !a.known {
 			// A candidate that is merely close may be a fine-tuned version of the silent one. The preferred candidate
-			// embeds all the same once the silent one has failed, because that may be gone for good.
+			// embeds all the same once the silent one has failed, because that may be gone for good. It waits,
+			// though, if only the silent one has the exact name.
 			return choice{
 				embedder: cmp.Or(best, m.name),
 				doubt:    fmt.Sprintf("%q has made no vector to compare", m.name),
-				hold:     best != first || a.err == nil,
+				hold:     best != first || a.err == nil || m.name == k.exact,
 				err:      a.err,
 			}
 		}
@@ -234,6 +239,8 @@ func (e *Embedders) startComparison(c *snippet.Collection, candidates []*model) 
 // compare reads the sample, and calls the candidates that haven't answered for it yet. It stops at the first one that
 // reproduces the vector or is silent.
 func (e *Embedders) compare(k *comparison, c *snippet.Collection, candidates []*model) {
+	remoteModel, _ := e.remoteModel(c)
+	k.noteExact(candidates, cmp.Or(remoteModel, c.Model))
 	sample, err := e.readSample(c)
 	k.noteSample(c, candidates, sample, err)
 	for _, m := range candidates {
@@ -256,22 +263,33 @@ func (k *comparison) noteSample(c *snippet.Collection, candidates []*model, samp
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.readErr = err
+	// A reembed that drops the vectors first keeps their space, and a follower may see nothing of it but the revision.
+	k.mayBeReplaced = k.mayBeReplaced || k.readAt.IsZero() || c.Revision > k.revision
 	if err != nil {
 		return
 	}
 	digest := digestOf(sample)
 	isNew := k.answers == nil || digest != k.digest
-	// A reembed that drops the vectors first keeps their space, and a follower may see nothing of it but the revision.
-	mayBeReplaced := sample == nil || k.readAt.IsZero() || c.Revision > k.revision
 	switch last := k.judge(candidates); {
-	case mayBeReplaced:
+	case sample == nil || k.mayBeReplaced:
 		k.suspect = ""
 	case isNew && k.digest != (sampleDigest{}) && last.doubt != "" && !last.hold:
 		k.suspect = last.embedder
 	}
+	k.mayBeReplaced = false
 	if isNew {
 		k.digest = digest
 		k.answers = map[string]*answer{}
+	}
+}
+
+// noteExact sets k.exact.
+func (k *comparison) noteExact(candidates []*model, recorded string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.exact = ""
+	if at := slices.IndexFunc(candidates, func(m *model) bool { return isExactModel(m.Model, recorded) }); at >= 0 {
+		k.exact = candidates[at].name
 	}
 }
 

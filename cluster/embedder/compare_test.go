@@ -192,7 +192,7 @@ func TestTheEmbedderThatMadeTheVectorsServes(t *testing.T) {
 		{"a similar name for the same model", renamed, old, "local", "", oldVector, 1},
 		{"a similar name beside a dead server", renamed, down, "local", "", oldVector, 1},
 		{"a tuned model beside a dead server", candidateServer{options: Options{Model: "tuned/m"}, vector: tunedVector},
-			down, "local", `"previous" has made no vector`, tunedVector, -1},
+			down, "local", `"previous" has made no vector`, nil, -1},
 		{"the same name", other, old, "previous", "", oldVector, 2},
 		{"two similar names", candidateServer{options: Options{Model: "a/m"}, vector: newVector},
 			candidateServer{options: Options{Model: "M:latest"}, vector: oldVector}, "previous", "", oldVector, 2},
@@ -346,6 +346,38 @@ func TestOnlyAnEmbeddersVectorIsASample(t *testing.T) {
 		m.WithStandIn(t.Context(), m.memory.collection()) // this starts a read, but doesn't wait for it
 		synctest.Wait()
 		m.wantSearch(t, "previous", "")
+	})
+}
+
+func TestWithoutASampleTheExactNameServes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		similar := candidateServer{options: Options{Model: "tuned/m"}, vector: newVector}
+		m := startModelChange(t, similar, candidateServer{vector: oldVector}, "a client's text")
+		m.wantSearch(t, "previous", "no stored vector was found")
+		m.memory.add(0, "new")
+		time.Sleep(2 * sampleValidity)
+		if !m.memory.hasVector(1, oldVector) {
+			t.Error("the new text doesn't have the vector of the recorded model")
+		}
+	})
+}
+
+func TestAReembedEndsADoubtAlthoughAReadHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		other := candidateServer{vector: newVector}
+		m := startModelChange(t, other, other, "text")
+		m.wantSearch(t, "local", "none of them reproduces")
+		m.memory.readFails.Store(true)
+		m.memory.change(func(c *memoryCollection) {
+			c.Revision++
+			c.vectors[0] = snippet.VectorOf(newVector)
+		})
+		m.wantSearch(t, "local", "no stored vector could be read")
+		m.memory.readFails.Store(false)
+		time.Sleep(2 * sampleValidity)
+		m.WithStandIn(t.Context(), m.memory.collection()) // this starts a read, but doesn't wait for it
+		synctest.Wait()
+		m.wantSearch(t, "local", "")
 	})
 }
 
