@@ -29,7 +29,8 @@ type Batch struct {
 	failed error
 	// makeRoom is nil or the function of OnGrowth. It is called again when Bytes and readBytes together have reached
 	// nextGrowth. What was read counts because the caller may keep it, as in the results of a command.
-	makeRoom              func(bytes int64, mayWait bool)
+	// It is a pointer because a func field would make Batch incomparable, which importers may notice.
+	makeRoom              *func(bytes int64, mayWait bool)
 	readBytes, nextGrowth int
 	// isLarge is set once the batch has grown by keptBytes. Its buffers are then never reused.
 	isLarge bool

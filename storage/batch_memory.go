@@ -35,7 +35,12 @@ func (b *Batch) Bytes() int {
 // OnGrowth sets a function that is called whenever the batch has grown by some MiB, before much text is added to an
 // index that has a backlog, and before a large batch is handed to RocksDB. bytes is how much more memory the commit
 // will take. mayWait is false in the last case, because the commit then holds a lock that the index needs to flush.
-func (b *Batch) OnGrowth(makeRoom func(bytes int64, mayWait bool)) { b.makeRoom = makeRoom }
+func (b *Batch) OnGrowth(makeRoom func(bytes int64, mayWait bool)) {
+	b.makeRoom = nil
+	if makeRoom != nil {
+		b.makeRoom = &makeRoom
+	}
+}
 
 // checkGrowth announces the memory that the batch will need, if it has grown enough since the last time. soon is what
 // the caller is about to allocate.
@@ -56,7 +61,7 @@ func (b *Batch) announceGrowth(soon int) {
 	for _, text := range b.indexed.stored {
 		copies += text.len
 	}
-	b.makeRoom(int64(copies+soon+keptBytes), true)
+	(*b.makeRoom)(int64(copies+soon+keptBytes), true)
 }
 
 // IndexBacklog returns the memory that the text index may still take for texts that are committed already. It is
@@ -81,7 +86,7 @@ func (b *Batch) yieldToIndex() {
 		textBytes += len(b.indexed.Added[i].Title) + len(b.indexed.Added[i].Content)
 	}
 	if b.isLarge || textBytes >= fewTextBytes {
-		b.makeRoom(int64(b.Bytes()), true)
+		(*b.makeRoom)(int64(b.Bytes()), true)
 	}
 }
 
@@ -120,6 +125,9 @@ func (b *Batch) keepOnlyRep() {
 	b.indexed.vectors = nil
 	b.indexed.documents = docindex.Changes{}
 	if b.makeRoom != nil {
-		b.makeRoom(int64(2*len(b.rep.b)), false)
+		(*b.makeRoom)(int64(2*len(b.rep.b)), false)
 	}
 }
+
+// A map's key must be comparable, so this fails to compile if Batch is not.
+var _ map[Batch]struct{}
