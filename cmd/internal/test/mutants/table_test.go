@@ -115,7 +115,7 @@ var mutants = []mutant{
 		breaks: "If-Match and If-None-Match are checked by the HTTP handler, before the log",
 		edits: []edit{
 			replace("fsm/mutate.go", "case want == nil:", "case want == nil || reached():"),
-			before("httpapi/internal/write/propose.go", "result, err := o.proposeUntilCounted(", `
+			before("httpapi/internal/write/propose.go", "result, err := o.proposeInSteps(", `
 				if refused, err := w.checkEarly(ctx, p); refused != nil || err != nil {
 					return refused, err
 				}`),
