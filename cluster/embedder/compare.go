@@ -19,7 +19,8 @@ import (
 // one that reproduces its vector serves the collection. Each node compares for itself, and keeps the result in memory.
 //
 // A candidate gets no text or query until all candidates before it have answered with another vector. Users choose an
-// embedder also for where their texts may go, and an outage doesn't revoke that choice.
+// embedder also for where their texts may go, and an outage doesn't revoke that choice. If there is no sample, nobody
+// can answer, and the first candidate with exactly the recorded name serves.
 
 const (
 	// sampleValidity is how long a node relies on a sample before it reads it again. The vectors may be replaced by
@@ -51,8 +52,8 @@ type comparison struct {
 	suspect string
 	// mayBeReplaced is set if all vectors may have been replaced since the last sample that could be read.
 	mayBeReplaced bool
-	// exact is the first candidate that has exactly the recorded model, or "".
-	exact string
+	// recorded is the name of the model that the collection has recorded for its vectors.
+	recorded string
 }
 
 // answer is the outcome of a candidate's latest call for a sample.
@@ -138,8 +139,10 @@ func (k *comparison) judge(candidates []*model) choice {
 	if k.answers == nil {
 		return choice{embedder: first, doubt: "they have not been compared yet", hold: true}
 	}
+	isExact := func(m *model) bool { return isExactModel(m.Model, k.recorded) }
 	if k.digest == (sampleDigest{}) {
-		return choice{embedder: cmp.Or(k.exact, first), doubt: "no stored vector was found to compare them with"}
+		exactOrFirst := candidates[max(0, slices.IndexFunc(candidates, isExact))]
+		return choice{embedder: exactOrFirst.name, doubt: "no stored vector was found to compare them with"}
 	}
 	var best string // the closest candidate so far
 	var bestCosine float64
@@ -149,10 +152,11 @@ func (k *comparison) judge(candidates []*model) choice {
 			// A candidate that is merely close may be a fine-tuned version of the silent one. The preferred candidate
 			// embeds all the same once the silent one has failed, because that may be gone for good. It waits,
 			// though, if only the silent one has the exact name.
+			hasBetterName := isExact(m) && !isExact(candidates[0])
 			return choice{
 				embedder: cmp.Or(best, m.name),
 				doubt:    fmt.Sprintf("%q has made no vector to compare", m.name),
-				hold:     best != first || a.err == nil || m.name == k.exact,
+				hold:     best != first || a.err == nil || hasBetterName,
 				err:      a.err,
 			}
 		}
@@ -240,7 +244,9 @@ func (e *Embedders) startComparison(c *snippet.Collection, candidates []*model) 
 // reproduces the vector or is silent.
 func (e *Embedders) compare(k *comparison, c *snippet.Collection, candidates []*model) {
 	remoteModel, _ := e.remoteModel(c)
-	k.noteExact(candidates, cmp.Or(remoteModel, c.Model))
+	k.mu.Lock()
+	k.recorded = cmp.Or(remoteModel, c.Model)
+	k.mu.Unlock()
 	sample, err := e.readSample(c)
 	k.noteSample(c, candidates, sample, err)
 	for _, m := range candidates {
@@ -280,16 +286,6 @@ func (k *comparison) noteSample(c *snippet.Collection, candidates []*model, samp
 	if isNew {
 		k.digest = digest
 		k.answers = map[string]*answer{}
-	}
-}
-
-// noteExact sets k.exact.
-func (k *comparison) noteExact(candidates []*model, recorded string) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.exact = ""
-	if at := slices.IndexFunc(candidates, func(m *model) bool { return isExactModel(m.Model, recorded) }); at >= 0 {
-		k.exact = candidates[at].name
 	}
 }
 

@@ -362,6 +362,27 @@ func TestWithoutASampleTheExactNameServes(t *testing.T) {
 	})
 }
 
+// The tuned model is close to the stored vector, but the silent candidate has the recorded name, and may have made it.
+func TestASimilarNameWaitsForEveryExactName(t *testing.T) {
+	candidates := []*model{
+		{calls: &calls{name: "tuned"}, Options: Options{Model: "tuned/m"}},
+		{calls: &calls{name: "unrelated"}, Options: Options{Model: "org/m"}},
+		{calls: &calls{name: "silent"}, Options: Options{Model: "org/m"}},
+	}
+	k := &comparison{
+		recorded: "org/m",
+		digest:   sampleDigest{1},
+		answers: map[string]*answer{
+			"tuned":     {known: true, cosine: (sameModelCosine + sameVectorCosine) / 2},
+			"unrelated": {known: true},
+			"silent":    {err: errors.New("it is down")},
+		},
+	}
+	if chosen := k.judge(candidates); !chosen.hold {
+		t.Errorf("new texts don't wait: %+v", chosen)
+	}
+}
+
 func TestAReembedEndsADoubtAlthoughAReadHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		other := candidateServer{vector: newVector}
