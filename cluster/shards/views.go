@@ -20,8 +20,8 @@ const (
 	// viewIdleTimeout is how long a node keeps a view pinned for another node that sends no RPC for it. It is long,
 	// because the client of an export may read slowly.
 	viewIdleTimeout = 3 * time.Minute
-	// reconnectTimeout replaces viewIdleTimeout once the other node's connection has ended. That node has most likely
-	// stopped, and a purge waits for its views.
+	// reconnectTimeout replaces viewIdleTimeout once the other node has abandoned its last RPC. That node has most
+	// likely stopped or has never learnt the view's id, and a purge waits for its views.
 	reconnectTimeout = 5 * time.Second
 	// maxViews bounds the views that a node pins for other nodes. Each concurrent read or search needs one.
 	maxViews = 4096
@@ -48,8 +48,8 @@ type pinnedView struct {
 	closer
 	owner fair.Owner
 	until time.Time
-	// disconnected is closed when the connection of the last RPC has ended.
-	disconnected <-chan struct{}
+	// lastRPC is the request that has pinned the view.
+	lastRPC peers.Request
 }
 
 // take removes a view from the table and returns it with its owner, so the caller has exclusive use of it until put. It
@@ -94,7 +94,7 @@ func (vs *views) put(ctx context.Context, id uint64, o fair.Owner, v closer) (ui
 		vs.owners = map[fair.Owner]int64{}
 	}
 	vs.owners[o]++
-	vs.pinned[id] = pinnedView{v, o, time.Now().Add(viewIdleTimeout), peers.Disconnected(ctx)}
+	vs.pinned[id] = pinnedView{v, o, time.Now().Add(viewIdleTimeout), peers.RequestOf(ctx)}
 	return id, nil
 }
 
@@ -104,13 +104,9 @@ func (vs *views) drop(all bool) {
 	defer vs.mu.Unlock()
 	now := time.Now()
 	for id, v := range vs.pinned {
-		select {
-		case <-v.disconnected:
-			// Shorten the timeout, but only once: a nil channel is never ready.
-			v.until = now.Add(reconnectTimeout)
-			v.disconnected = nil
+		if soon := now.Add(reconnectTimeout); soon.Before(v.until) && v.lastRPC.Abandoned() {
+			v.until = soon
 			vs.pinned[id] = v
-		default:
 		}
 		if all || now.After(v.until) {
 			v.Close()

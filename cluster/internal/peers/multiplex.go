@@ -390,20 +390,12 @@ func (m *Multiplexer) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-type disconnectedKey struct{}
-
-// Disconnected returns a channel that is closed when the multiplexed connection of a request has ended, as it does when
-// the caller stops or dies. It is nil for other requests.
-func Disconnected(ctx context.Context) <-chan struct{} {
-	disconnected, _ := ctx.Value(disconnectedKey{}).(<-chan struct{})
-	return disconnected
-}
-
 func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) {
 	ctx, cancel := context.WithCancel(WithCaller(m.ctx, node))
 	defer cancel() // nobody waits for the responses any more
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	ctx = context.WithValue(ctx, disconnectedKey{}, ctx.Done())
+	served := &servedConn{}
+	defer served.noteEnd()
 	out := &frameWriter{mux: m, conn: conn}
 	in := bufio.NewReaderSize(buffered, muxBufferBytes)
 	var cancels sync.Map // by request id
@@ -413,6 +405,7 @@ func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) 
 			return
 		}
 		if kind == frameCancel {
+			served.noteCancel(id)
 			if cancel, ok := cancels.Load(id); ok {
 				cancel.(context.CancelFunc)()
 			}
@@ -425,6 +418,7 @@ func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) 
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(ms)*time.Millisecond, maxTimeout))
+		ctx = context.WithValue(ctx, requestKey{}, Request{served, id})
 		cancels.Store(id, cancel)
 		respond := func(response []byte, err error) {
 			cancels.Delete(id)
