@@ -39,6 +39,11 @@ jobs:
           node-version: 20
           package-manager-cache: false
 
+      # .ci/install-servers needs it.
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
+        with:
+          init-shell: none
+
       # Modules, compiled packages, and the tools of the client tests. No test result is taken from a cache.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,46 +14,45 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// versitygw is an S3 server on a folder. It isn't in go.mod, because that would add its
-// dependencies to ours.
-const versitygw = "github.com/versity/versitygw/cmd/versitygw@v1.8.0"
-
-// installS3 builds the server, which takes minutes on a machine that has never done it.
-func installS3(t *testing.T) string {
+// findMinIO returns the S3 server that .ci/install-servers has installed, or else the one in the PATH.
+func findMinIO(t *testing.T) (program string) {
 	t.Helper()
-	cache, err := os.UserCacheDir()
+	cache, _ := os.UserCacheDir() // without a cache folder, the program isn't found there
+	program, err := exec.LookPath(filepath.Join(cache, "snipdb", "minio", "bin", "minio"))
 	if err != nil {
-		t.Skip("no S3 server: there is no cache directory: ", err)
+		program, err = exec.LookPath("minio")
 	}
-	dir := filepath.Join(cache, "snipdb-test")
-	install := exec.CommandContext(t.Context(), "go", "install", versitygw)
-	install.Env = append(os.Environ(), "GOBIN="+dir)
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Skipf("no S3 server: go install %s: %v\n%s", versitygw, err, out)
+	if err != nil {
+		t.Skipf("no S3 server; .ci/install-servers installs one: %v", err)
 	}
-	return filepath.Join(dir, "versitygw")
+	return program
 }
 
-// startS3 starts the server with the bucket "backups" and returns its address.
+// startS3 starts an S3 server without buckets, and returns its address.
 func startS3(t *testing.T, key, secret string) string {
 	t.Helper()
-	program := installS3(t)
-	dir := t.TempDir()
-	for _, name := range []string{"buckets/backups", "sidecar"} {
-		if err := os.MkdirAll(filepath.Join(dir, name), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
+	program := findMinIO(t)
 	free, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	addr := free.Addr().String()
 	_ = free.Close()
-	server := exec.Command(program, "--quiet", "--port", addr, "--access", key, "--secret", secret,
-		"posix", "--sidecar", filepath.Join(dir, "sidecar"), filepath.Join(dir, "buckets"))
+	server := exec.Command(program, "server", "--quiet", "--address", addr, "--certs-dir", t.TempDir(), t.TempDir())
+	server.Env = []string{
+		"HOME=" + t.TempDir(),
+		"MINIO_ROOT_USER=" + key,
+		"MINIO_ROOT_PASSWORD=" + secret,
+		"MINIO_BROWSER=off",
+		"MINIO_UPDATE=off", // it would ask the internet for a newer version
+		"MINIO_CI_CD=on",   // it would refuse a folder on the root file system, and reserve much memory
+	}
+	server.Stderr = t.Output()
 	if err := server.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -60,15 +60,33 @@ func startS3(t *testing.T, key, secret string) string {
 		_ = server.Process.Kill()
 		_ = server.Wait()
 	})
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
-		conn, err := net.Dial("tcp", addr)
+	client := http.Client{Timeout: 5 * time.Second}
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		response, err := client.Get("http://" + addr + "/minio/health/cluster")
 		if err == nil {
-			_ = conn.Close()
-			return addr
+			_ = response.Body.Close()
+			if response.StatusCode == http.StatusOK {
+				return addr
+			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatal(err)
+			t.Fatalf("the S3 server isn't ready: %v, %v", response, err)
 		}
+	}
+}
+
+func createBucket(t *testing.T, addr, key, secret, name string) {
+	t.Helper()
+	client := s3.New(s3.Options{
+		BaseEndpoint: new("http://" + addr),
+		Region:       "us-east-1",
+		UsePathStyle: true,
+		Credentials: aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) {
+			return aws.Credentials{AccessKeyID: key, SecretAccessKey: secret}, nil
+		}),
+	})
+	if _, err := client.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &name}); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -76,15 +94,23 @@ func startS3(t *testing.T, key, secret string) string {
 func TestS3(t *testing.T) {
 	const key, secret = "backup", "a-secret-that-nobody-may-see"
 	addr := startS3(t, key, secret)
+	createBucket(t, addr, key, secret, "backups")
 	location := "s3://backups/some/folder?region=us-east-1&use_path_style=true&endpoint=http://" + addr
-	t.Setenv("AWS_ACCESS_KEY_ID", key)
-	t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
-	useStore(t, open(t, location))
+	openWith := func(key, secret string) *Store {
+		t.Setenv("AWS_ACCESS_KEY_ID", key)
+		t.Setenv("AWS_SECRET_ACCESS_KEY", secret)
+		return open(t, location)
+	}
+	useStore(t, openWith(key, secret))
 
-	t.Setenv("AWS_ACCESS_KEY_ID", "somebody")
-	_, err := open(t, location).List(t.Context())
-	if err == nil || strings.Contains(err.Error(), secret) {
-		t.Errorf("with a wrong key: %v", err)
+	for _, wrong := range []struct{ key, secret, refusal string }{
+		{"somebody", secret, "InvalidAccessKeyId"},
+		{key, secret + "-but-wrong", "SignatureDoesNotMatch"},
+	} {
+		_, err := openWith(wrong.key, wrong.secret).List(t.Context())
+		if err == nil || !strings.Contains(err.Error(), wrong.refusal) || strings.Contains(err.Error(), secret) {
+			t.Errorf("got %v; want %s, without the secret", err, wrong.refusal)
+		}
 	}
 }
 

@@ -81,7 +81,7 @@ func startDefaultNginx(t *testing.T) string {
 }
 
 // startCurrentNginx is like startDefaultNginx, but uses the defaults of nginx 1.29.7 and later, and adds settings. It
-// runs the nginx that .ci/install-nginx installs. If that nginx is missing, it runs the nginx in PATH, configured to
+// runs the nginx that .ci/install-servers installs. If that nginx is missing, it runs the nginx in PATH, configured to
 // imitate the newer defaults.
 func startCurrentNginx(t *testing.T, settings string) string {
 	t.Helper()
