@@ -302,11 +302,20 @@ func TestAnIndexInUseIsNotEvictedForABusierOwner(t *testing.T) {
 
 func TestTheSearchesOfFewOwnersAreCounted(t *testing.T) {
 	c := newOwnerCache(newPostingsCache(1 << 20))
+	const searchesForAnIndex = 2
 	for number := range uint32(2 * maxCandidates) {
-		c.admits(ownerID{number: number}, 3, time.Time{})
+		if c.admits(ownerID{number: number}, searchesForAnIndex, time.Time{}) {
+			t.Fatalf("owner %d gets an index at its first search", number)
+		}
+		if want := int(number)%maxCandidates + 1; len(c.candidates) != want {
+			t.Fatalf("after %d owners, the searches of %d are counted; want %d", number+1, len(c.candidates), want)
+		}
 	}
-	if len(c.candidates) > maxCandidates {
-		t.Errorf("the searches of %d owners are counted", len(c.candidates))
+	if !c.admits(ownerID{number: 2*maxCandidates - 1}, searchesForAnIndex, time.Time{}) {
+		t.Error("the last owner's first search wasn't counted")
+	}
+	if c.admits(ownerID{number: 0}, searchesForAnIndex, time.Time{}) {
+		t.Error("the first owner's count wasn't reset")
 	}
 }
 

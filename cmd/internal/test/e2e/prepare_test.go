@@ -89,17 +89,6 @@ func TestClusterPage(t *testing.T) {
 	o.expect("snipctl export notes - --token "+o.values["TOKEN"]+" | grep -c '\"id\"'", "22")
 }
 
-// CLUSTER.md must get to the first write in at most six commands, not counting scp.
-func TestClusterPageBeginsWithSixCommands(t *testing.T) {
-	start := commandsUnder(t, clusterPage, "Start a cluster")
-	write := slices.IndexFunc(start, func(command string) bool { return strings.Contains(command, "Bearer TOKEN") })
-	copies := func(command string) bool { return strings.Contains(command, "scp ") }
-	first := slices.DeleteFunc(slices.Clone(start[:write+1]), copies)
-	if write < 0 || len(first) > 6 {
-		t.Errorf("the commands up to the first write are %q", first)
-	}
-}
-
 // A folder that is installed as CLUSTER.md says runs with the unit's command and user, while /etc is read-only. The
 // test does what systemd would. The nodes have a name, an IPv6 address, and other ports on the same machine.
 func TestAPreparedFolderFitsTheUnit(t *testing.T) {

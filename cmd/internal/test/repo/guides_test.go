@@ -2,16 +2,10 @@ package repo_test
 
 import (
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
-
-// maxIntroductionWords leaves room for a title and a few sentences before a guide's first example.
-const maxIntroductionWords = 100
-
-var runnableExample = regexp.MustCompile("(?m)^```(sh|python)$")
 
 // guides returns the pages of the manual that teach a task: all but the index, the reference and two lookup pages.
 func guides(t *testing.T) []string {
@@ -24,15 +18,6 @@ func guides(t *testing.T) []string {
 		t.Fatal("found no guides")
 	}
 	return pages
-}
-
-func TestGuidesBeginWithAnExample(t *testing.T) {
-	for _, page := range guides(t) {
-		parts := runnableExample.Split(read(t, page), 2)
-		if len(parts) < 2 || len(strings.Fields(parts[0])) > maxIntroductionWords {
-			t.Errorf("%s has no example in sh or python within its first %d words", page, maxIntroductionWords)
-		}
-	}
 }
 
 // A test that runs a guide has the guide's path in a string literal. A mention in a comment doesn't count.

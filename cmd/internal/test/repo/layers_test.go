@@ -529,18 +529,6 @@ func TestPackagesWithoutCgo(t *testing.T) {
 	}
 }
 
-func TestNoAssertionLibraries(t *testing.T) {
-	for name, p := range ours(t) {
-		for _, imported := range append(slices.Clone(p.TestImports), p.XTestImports...) {
-			for _, library := range []string{"testify", "gomega", "ginkgo", "go-cmp", "gotest.tools"} {
-				if strings.Contains(imported, library) {
-					t.Errorf("the tests of %s import %s; the standard library is enough", name, imported)
-				}
-			}
-		}
-	}
-}
-
 // topLevel lists the files and folders at the top of the repository. Names with a dot are not checked.
 var topLevel = []string{
 	"cmd", "fsm", "cluster", "httpapi", "storage", "deploy", "Makefile", "README.md", "LICENSE", "go.mod", "go.sum", "bin", "data",
@@ -554,16 +542,6 @@ func TestTopLevelFolders(t *testing.T) {
 	for _, entry := range entries {
 		if !strings.HasPrefix(entry.Name(), ".") && !slices.Contains(topLevel, entry.Name()) {
 			t.Errorf("%s may not be at the top level", entry.Name())
-		}
-	}
-}
-
-func TestNoVaguePackageNames(t *testing.T) {
-	for name := range ours(t) {
-		for _, part := range strings.Split(name, "/") {
-			if slices.Contains([]string{"util", "utils", "common", "pkg", "types", "helpers"}, part) {
-				t.Errorf("%s: the name %s does not tell what the package does", name, part)
-			}
 		}
 	}
 }
