@@ -121,6 +121,8 @@ func TestTheCommandsOfAnEntryAreOneStepTogether(t *testing.T) {
 }
 
 // More large writes wait than a follower has connections to its leader.
+//
+//test:race
 func TestALargeWriteWaitsForRoomAndHoldsUpNoOther(t *testing.T) {
 	c := newChargingCluster(t)
 	c.three()

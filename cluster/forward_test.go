@@ -114,6 +114,8 @@ func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 
 // The leader receives a write and never responds, and another node takes over. The write is resent to the new leader
 // only if it has an idempotency key. The write's deadline is later than the test's.
+//
+//test:race
 func TestAWriteFollowsTheLeadership(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()

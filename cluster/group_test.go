@@ -55,6 +55,7 @@ func TestThreeNodesWithTheSameFlagsFormACluster(t *testing.T) {
 	}
 }
 
+//test:race
 func TestCloseHandsTheLeadershipOver(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()

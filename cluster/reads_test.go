@@ -165,6 +165,7 @@ func TestReadersJoinOnlyRoundsThatBeginAfterThem(t *testing.T) {
 	}
 }
 
+//test:race
 func TestManyReadersShareFewRounds(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()

@@ -170,6 +170,8 @@ func TestWhichCatalogANewShardKeeps(t *testing.T) {
 
 // Requests refresh the catalog at the same time as the poll does. The file and the copy in memory must both end up with
 // the newest migration.
+//
+//test:race
 func TestCatalogCopiesAreStoredConcurrently(t *testing.T) {
 	s := testCatalog(Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")})
 	c := catalogOf(t, "b")

@@ -87,6 +87,8 @@ func wantShardError(t *testing.T, what string, err error, shard string) {
 }
 
 // The connection to a node of another shard ends while that node works on a read.
+//
+//test:race
 func TestANodeDiesDuringARead(t *testing.T) {
 	t.Parallel()
 	all, relay := startTwoWithDocuments(t)

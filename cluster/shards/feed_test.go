@@ -380,6 +380,7 @@ func TestTheFeedNeedsItsFormatLevelInEveryShard(t *testing.T) {
 	}
 }
 
+//test:race
 func TestAChangeInAnyShardWakesAConsumer(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")

@@ -29,6 +29,8 @@ const (
 
 // Clients append to several documents per batch, and repeat requests that get no response, while those documents
 // migrate and the network fails. Each append is applied exactly once.
+//
+//test:race
 func TestBusyDocumentsMove(t *testing.T) {
 	t.Parallel()
 	all := []*node{startNode(t, Default)}
@@ -144,6 +146,8 @@ func (n *node) texts(id string) (out []string) {
 }
 
 // Clients write to a collection in both shards without a break. Changes of the collection's settings are not starved.
+//
+//test:race
 func TestSettingsChangeWhileClientsWriteBatches(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")

@@ -86,6 +86,8 @@ func TestUsageAndQuotaSurviveAMigration(t *testing.T) {
 }
 
 // Each batch has a document of an owner in each shard, so every quota is checked by Prepare and by Commit.
+//
+//test:race
 func TestConcurrentTransactionsKeepTheQuota(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")

@@ -358,6 +358,8 @@ func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 }
 
 // Lists and multi-gets see all of a transaction or none of it, even while it is between two phases.
+//
+//test:race
 func TestListsSeeTxnsAtomically(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")

@@ -196,6 +196,7 @@ func TestInterleavedOwnersShareTheFileInAQuarterOfTheirMemory(t *testing.T) {
 	}
 }
 
+//test:race
 func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 	db, c := withLargeOwner(t)
 	all := setKey{coll: c.ID, all: true}

@@ -31,6 +31,7 @@ func TestAPurgeKeepsDeletedVectorsOutOfTheFiles(t *testing.T) {
 	db.check(c)
 }
 
+//test:race
 func TestALoadFromBeforeAPurgeWritesNoFile(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 4*minWriteRows, 3, 64)

@@ -211,6 +211,7 @@ func TestARewriteLeavesTheDiskToTheDatabase(t *testing.T) {
 	}
 }
 
+//test:race
 func TestASpilledSetServesWhileAPurgeRewritesItsFile(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	db.commit(c, []Change{{Key: Key{owner(0), 0}}})
@@ -350,6 +351,8 @@ func (db *memoryDB) rewriteAndCatchUp(c *snippet.Collection, spare int64) *cache
 }
 
 // Searches may have to wait from the switch of the files until the new set has caught up.
+//
+//test:race
 func TestWritesDuringTheCopyAreSortedIntoTheFileBeforeTheSwitch(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	missed := -1

@@ -50,6 +50,7 @@ func (db slowDB) View() (View, error) {
 	return db.memoryDB.View()
 }
 
+//test:race
 func TestAThrottledSearchWaitsForAPermitItsDeadlineOrTheEndOfTheLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := newDB(t)
