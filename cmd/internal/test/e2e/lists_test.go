@@ -181,7 +181,7 @@ func TestManyValuesAndManyDocuments(t *testing.T) {
 // A shard that runs a release without created_before and order_by would ignore these parameters, so a deletion by age
 // would delete all its documents. Such requests must be refused.
 //
-//test:shards
+//test:older
 func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, fifthRelease)
@@ -210,6 +210,8 @@ func TestAnOldShardIgnoresNoCondition(t *testing.T) {
 
 // The leader's release doesn't know created_before. The deletion still works, because the upgraded follower finds the
 // documents itself, and sends the leader only their ids.
+//
+//test:older
 func TestADeletionByAgeThroughAnOldLeader(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, fifthRelease)

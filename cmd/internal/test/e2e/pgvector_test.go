@@ -114,7 +114,7 @@ func TestMovingFromPgvector(t *testing.T) {
 // After a sync with the current snipctl, the texts must still have the embedder's vectors, so that searches keep
 // working.
 //
-//test:upgrade
+//test:older
 func TestUpgradeOfASyncedPgvectorTable(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.ReleasedProgram(t, "snipctl", fifthRelease)

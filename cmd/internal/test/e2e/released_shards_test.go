@@ -13,13 +13,12 @@ import (
 )
 
 // These are releases older than the last one. Their clients and their data must keep working, but their nodes don't
-// have to work in one cluster with nodes of the current version.
+// have to work in one cluster with nodes of the current version. Each takes minutes to compile, so a test that needs
+// its server or its snipctl has the directive //test:older, and runs only in `make upgrade`.
 const (
 	firstRelease  = "bb483d4"
 	secondRelease = "8bf4aba"
-	thirdRelease  = "f7ad437"
 	fifthRelease  = "e9a9273"
-	sixthRelease  = "83f7802"
 )
 
 // startRelease starts a cluster of one node that runs the given server. Nodes that are added run these sources.

@@ -199,7 +199,7 @@ func readOfOwners(t *testing.T, n *proctest.Node, path string, owners []wire.Own
 // A shard that runs the second release lacks the routes that the current version uses to search or back up several
 // shards. Until that shard is upgraded, such requests must fail instead of leaving the shard out.
 //
-//test:shards
+//test:older
 func TestAShardThatIsSeveralReleasesBehindFailsClearly(t *testing.T) {
 	skipIfShort(t)
 	server := proctest.Release(t, secondRelease)

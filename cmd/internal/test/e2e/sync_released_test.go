@@ -11,7 +11,7 @@ import (
 
 // The current snipctl syncs a folder that an earlier release has synced before. No document is lost or stored twice.
 //
-//test:upgrade
+//test:older
 func TestUpgradeOfASyncedFolder(t *testing.T) {
 	skipIfShort(t)
 	foldertest.NeedInodes(t)

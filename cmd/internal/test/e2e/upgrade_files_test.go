@@ -14,7 +14,7 @@ import (
 // The node that receives an upload decides who owns its documents. So a shard on an older release doesn't need to know
 // the upload's parameters, such as force_owner.
 //
-//test:upgrade
+//test:older
 func TestUploadsOfAnOwnerAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, "a51f90c") // the last release without force_owner

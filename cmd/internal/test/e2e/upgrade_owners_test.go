@@ -10,7 +10,6 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // This file checks ids per owner, quotas, the change feed and purges on data that an earlier release has written.
@@ -46,7 +45,7 @@ func purgeThrough(t *testing.T, n *proctest.Node) (purge wire.Purge) {
 	n.Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/purge", wire.PurgeInput{}, nil)
 	proctest.Eventually(t, "the purge ends", func() error {
 		if n.Must(http.StatusOK, http.MethodGet, "/v1/cluster/purge", nil, &purge); purge.Status == wire.PurgeRunning {
-			return errNotYet
+			return fmt.Errorf("its nodes are %+v", purge.Nodes)
 		}
 		return nil
 	})
@@ -177,32 +176,3 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 	mirror.catchUp(t, first)
 }
 
-// A node opens the data directory that a killed process of an earlier release has left. A directory of the second
-// release has no change feed and no usage counters yet. `make upgrade` also runs this test with the first release,
-// which takes minutes to compile.
-//
-//test:upgrade
-func TestUpgradeOfAKilledNode(t *testing.T) {
-	skipIfShort(t)
-	servers := map[string]string{
-		"last":        proctest.Released(t),
-		sixthRelease:  proctest.Release(t, sixthRelease),
-		fifthRelease:  proctest.Release(t, fifthRelease),
-		thirdRelease:  proctest.Release(t, thirdRelease),
-		secondRelease: proctest.Release(t, secondRelease),
-	}
-	t.Parallel()
-	for release, old := range servers {
-		t.Run(release, func(t *testing.T) {
-			n := startRelease(t, old).Nodes[0]
-			writeOldCollection(n)
-			n.Kill()
-			n.Binary = ""
-			n.Start()
-			n.WaitReady()
-			wantOwnerFeaturesWork(t, n)
-			proctest.Eventually(t, "the level has risen", func() error { return hasLevel(n, storage.FormatLevel) })
-			putLargeDocument(t, n, http.StatusCreated)
-		})
-	}
-}

@@ -15,7 +15,7 @@ import (
 // The text index isn't replicated state, but an older release still has to read it: the index is sent in snapshots, and
 // a downgraded node finds it on its disk. The old release in this test is the last one with a different index format.
 //
-//test:upgrade
+//test:older
 func TestUpgradeKeepsTheTextIndexReadableForAnOlderRelease(t *testing.T) {
 	skipIfShort(t)
 	old, next := proctest.Release(t, fifthRelease), proctest.Binary(t, "snipdb")
