@@ -37,7 +37,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),a51f90c)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),e5c4b61)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -112,7 +112,9 @@ last-release:
 	@echo $(LAST_RELEASE)
 
 # The golden files say what released versions read and write. No later release may change them.
-GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata
+GOLDEN = 'cluster/*/testdata/search/*' fsm/command/testdata fsm/snapshot/testdata fsm/testdata storage/testdata \
+	$(RELEASED_DATA)
+RELEASED_DATA := cmd/internal/test/e2e/testdata/released
 
 release: ## test and tag a release: VERSION=v0.1.0
 	@[[ "$(VERSION)" =~ ^v[0-9]+\.[0-9]+\.[0-9]+$$ ]] || { echo "usage: make release VERSION=v0.1.0"; exit 1; }
@@ -121,16 +123,26 @@ release: ## test and tag a release: VERSION=v0.1.0
 		{ echo "correct these lines first"; exit 1; }
 	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
 	.ci/run
+	CI=true $(MAKE) --no-print-directory upgrade
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
-	@echo "now: git push origin $(VERSION)"
+	@echo "now: git push origin $(VERSION); then add it to RELEASES.md, and run make released-data"
 
 ##@ Check a change
 
-# The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs one after the other and sums up.
-# Each step is also a target of its own. cluster/TESTING.md describes them.
+# The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs and sums up. Each step is also a
+# target of its own. cluster/TESTING.md describes them.
 LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript lint-shell
 TEST_STEPS := test-unit test-cluster test-smoke
-FULL_STEPS := test-long test-e2e test-shards test-clients test-models test-chaos test-crash test-mutants test-race test-upgrade
+FULL_STEPS := test-long test-e2e test-clients test-models test-chaos test-crash test-mutants test-race
+
+# These steps mostly compute, and the others often wait for timers. So these run at a low priority beside the others.
+COMPUTING_STEPS := $(LINT_STEPS) test-unit test-long test-models test-mutants
+RUN_STEPS       := .ci/steps --background '$(COMPUTING_STEPS)'
+
+# test-e2e includes these two steps, so that one go test keeps the machine busy with all their tests.
+E2E_PARTS := test-shards test-upgrade
+# The gate doesn't run test-older, whose tests compile releases from before the last, or test-arm64.
+ALL_TEST_STEPS := $(TEST_STEPS) $(FULL_STEPS) $(E2E_PARTS) test-older
 
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
@@ -140,18 +152,18 @@ quick: setup
 	@.ci/steps test-unit
 
 test: setup ## run the fast tests that a change affects, and a cluster of three real nodes
-	@.ci/steps $(TEST_STEPS)
+	@$(RUN_STEPS) $(TEST_STEPS)
 
 test-full: setup ## run the other tests: long ones, end to end, shards, clients, chaos, crashes, races, upgrade
-	@.ci/steps $(FULL_STEPS)
+	@$(RUN_STEPS) $(FULL_STEPS)
 
 lint-and-test: setup ## lint, test and test-full with one summary, as in CI
-	@.ci/steps $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS)
+	@$(RUN_STEPS) $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS)
 
 # With GOFLAGS, whatever a linter or a test compiles uses the packages that are compiled already. With PROCTEST_BIN, all
 # steps share one build of each variant of the server.
-$(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
-$(TEST_STEPS) $(FULL_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
+$(LINT_STEPS) $(ALL_TEST_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
+$(ALL_TEST_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
 # CACHED runs `go test` and reports the skipped tests. It turns vet off, because lint-vet runs vet. GOTEST is the same
 # command, but always bypasses Go's test cache. CACHED bypasses the cache only in CI, or if a RAPID_* variable differs
@@ -170,13 +182,13 @@ GROWN     := $(HARNESSES)/compare/grown
 # A directive such as //test:shards assigns a test to a step: see $(HARNESSES)/steps. TESTS expands to the arguments
 # that select the tests of the current target. They would fill a screen, so commands that use TESTS aren't echoed. Every
 # test command needs a -run flag: without it, only the tests of test-unit and test-cluster run (see storage/teststep).
-steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(TEST_STEPS) $(FULL_STEPS) test-arm64' $1), \
+steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS) test-arm64' $1), \
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
 
 # test-unit and test-long run more tests at once than Go does by default on two cores, because many of their tests wait
 # for a disk or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took
-# the CPU away. So those steps run one package at a time, and only tests that mostly wait run in parallel.
+# too much CPU time away. So those steps run one package at a time, and only tests that mostly wait run in parallel.
 test-unit:
 	@$(CACHED) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
 
@@ -187,7 +199,7 @@ test-cluster:
 	@$(CACHED) -p 1 -parallel 6 $(TESTS)
 
 test-e2e:
-	@$(GOTEST) -p 1 -parallel 4 $(TESTS)
+	@$(GOTEST) -timeout 30m -p 1 -parallel 4 $(call steps,run $@ $(E2E_PARTS))
 
 test-shards:
 	@$(GOTEST) -p 1 -parallel 3 $(TESTS)
@@ -198,6 +210,9 @@ test-clients:
 test-upgrade:
 	@$(GOTEST) -p 1 -parallel 2 $(TESTS)
 
+test-older:
+	@$(GOTEST) -timeout 30m -p 1 -parallel 2 $(TESTS)
+
 test-smoke test-models test-chaos test-crash test-mutants:
 	@$(GOTEST) -p 1 $(TESTS)
 
@@ -206,7 +221,7 @@ test-smoke test-models test-chaos test-crash test-mutants:
 # whole server with it.
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 test-race:
-	@$(GOTEST) -race $(TESTS)
+	@$(GOTEST) -race -p 1 -parallel 3 $(TESTS)
 	$(GOTEST) -race -p 1 -run . ./cluster/admission ./cluster/internal/...
 
 # A linter that can't run reports "name: reason" like this. .ci/steps lists it at the end.
@@ -229,14 +244,13 @@ lint-static:
 	go run $(STATICCHECK) -tags '$(TAGS)' ./...
 	go run $(STATICCHECK) -tags '$(TAGS),failpoints' ./storage/failpoint
 
-# The vulnerability database is on the internet. A finding fails; an unreachable database is a skip.
+# The vulnerability database is on the internet. A finding fails; an unreachable database is a skip. govulncheck would
+# notice that only after it has analysed all packages, but its -version names the database's date only if it is reached.
 lint-vuln:
-	@out=$$(mktemp); trap 'rm -f "$$out"' EXIT; \
-	if go run $(GOVULNCHECK) -tags '$(TAGS)' ./... >"$$out" 2>&1; then echo "govulncheck: ok"; \
-	elif grep -q -e 'vuln.go.dev' "$$out" && ! grep -q '^Vulnerability #' "$$out"; then \
-		grep -m 1 'vuln.go.dev' "$$out"; \
-		echo "govulncheck: its database at https://vuln.go.dev can't be reached" $(SKIPPED); \
-	else cat "$$out"; exit 1; fi
+	@version=$$(go run $(GOVULNCHECK) -version) || exit 1; \
+	if [[ $$version != *'DB updated'* ]]; then \
+		echo "govulncheck: its database at https://vuln.go.dev can't be reached" $(SKIPPED); exit 0; fi; \
+	go run $(GOVULNCHECK) -tags '$(TAGS)' ./...
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
@@ -279,13 +293,19 @@ golden: setup ## write the golden files of format level LEVEL anew, which no rel
 	rm -f {storage,fsm,fsm/command}/testdata/*-v$(LEVEL)[-.]*
 	go test $(GOFLAGS_ALL) -count 1 -run GoldenFile ./storage ./fsm ./fsm/command -args -update
 
+released-data: STORED = $(or $(FROM),$(LAST_RELEASE))
+released-data: setup ## store a data directory of the last release or FROM=v0.1.0, which every later release must open
+	@[ ! -e $(RELEASED_DATA)/$(STORED).tar.gz ] || { echo "the data of $(STORED) is stored already"; exit 1; }
+	LAST_RELEASE=$(STORED) go test $(GOFLAGS_ALL) -count 1 -timeout 30m -run '^TestUpgradeOfAKilledNode$$/^last$$' $(E2E) \
+		-args -store-release $(STORED)
+
 ##@ Longer tests
 
 # With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
 # its test. The detector doesn't see into RocksDB, which is C++.
 race: setup ## run the Go tests with the race detector, also against servers built with it
 	go test -race -count 1 -short -timeout 30m -run . ./...
-	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -run . -skip '$(call steps,skip test-clients)' \
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -run . -skip '$(call steps,skip test-clients test-older)' \
 		$(HARNESSES)/proctest $(E2E)
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
@@ -331,10 +351,10 @@ mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; 
 	SNIPDB_MUTANTS=1 SNIPDB_MUTANTS_SEED=$(SEED) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' $(HARNESSES)/mutants
 
-upgrade: setup ## upgrade a cluster to these sources under load, from the last release or FROM=v0.1.0
+upgrade: setup ## upgrade a cluster under load, from the last release or FROM=v0.1.0; and test with older releases
 	LAST_RELEASE=$(or $(FROM),$(LAST_RELEASE)) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeFromTheLastRelease$$' $(E2E)
-	LAST_RELEASE=bb483d4 go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeOfAKilledNode$$/last' $(E2E)
+	@.ci/steps test-older
 
 # The emulator is too slow for the published models, and for the vector tests that only measure recall.
 test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both architectures, under qemu-user
@@ -419,8 +439,8 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
-.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(TEST_STEPS) $(FULL_STEPS) race
-.PHONY: manual proto golden fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
+.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(ALL_TEST_STEPS) race
+.PHONY: manual proto golden released-data fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
 .PHONY: bench-grown bench-illness illness

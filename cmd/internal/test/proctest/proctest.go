@@ -148,6 +148,12 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 		}
 	}
 	path := filepath.Join(cmp.Or(dir, built.dir), file)
+	// Without the lock, two test processes could both link the program, and one would replace it as the other starts it.
+	lock, err := lockFile(path + ".lock")
+	if err != nil {
+		return "", fmt.Errorf("proctest: %w", err)
+	}
+	defer lock.Close()
 	cmd := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(tags...), flags,
 		[]string{"-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
 	cmd.Dir = sources
@@ -156,6 +162,21 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)
 	}
 	return path, nil
+}
+
+// lockFile creates a file and its folder, and waits for an exclusive lock on it. Closing the file releases the lock.
+func lockFile(name string) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+		return nil, err
+	}
+	file, err := os.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
 }
 
 // Options configure a cluster. The zero value is three voters with short timeouts and small limits.

@@ -15,11 +15,6 @@ import (
 
 // .ci/steps decides whether CI is green. Here it runs the targets of a small Makefile.
 func TestStepsReportFailuresAndSkips(t *testing.T) {
-	steps, err := filepath.Abs(".ci/steps")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir := t.TempDir()
 	const makefile = `
 passes: ; @true
 fails: ; @false
@@ -27,9 +22,6 @@ names: ; @echo "pkg TestY" >>"$$GATE_FAILED"; false
 skips: ; @echo "pkg TestX: no browser" >>"$$GATE_SKIPPED"
 offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 `
-	if err := os.WriteFile(filepath.Join(dir, "Makefile"), []byte(makefile), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	for _, row := range []struct {
 		ci, targets string
 		fails       bool
@@ -43,46 +35,98 @@ offline: ; @echo "govulncheck: no network" >>"$$GATE_SKIPPED"
 		{"true", "offline", false, `govulncheck: no network`},
 		{"true", "offline skips", true, `pkg TestX: no browser\nFAILED`},
 	} {
-		cmd := exec.Command(steps, strings.Fields(row.targets)...)
-		cmd.Dir = dir
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "CI=" + row.ci}
-		out, err := cmd.CombinedOutput()
-		_, summary, _ := strings.Cut(string(out), "== summary")
-		if (err != nil) != row.fails || !regexp.MustCompile(row.summary).MatchString(summary) {
-			t.Errorf("CI=%s .ci/steps %s: %v\n%s", row.ci, row.targets, err, out)
+		for _, background := range []string{"", "passes", "fails names skips offline", row.targets} {
+			out, err := runSteps(t, makefile, row.ci, background, row.targets)
+			_, summary, _ := strings.Cut(out, "== summary")
+			if (err != nil) != row.fails || !regexp.MustCompile(row.summary).MatchString(summary) {
+				t.Errorf("CI=%s .ci/steps --background %q %s: %v\n%s", row.ci, background, row.targets, err, out)
+			}
 		}
 	}
 }
 
-// stepsIn returns the steps of the Makefile's TEST_STEPS and FULL_STEPS.
-func stepsIn(t *testing.T) []string {
-	t.Helper()
-	lists := regexp.MustCompile(`TEST_STEPS := (.*)\nFULL_STEPS := (.*)`).FindStringSubmatch(read(t, "Makefile"))
-	if lists == nil {
-		t.Fatal("found no steps in the Makefile")
+// The two targets meet at a named pipe, so neither can end unless the other one runs too.
+func TestBackgroundStepsRunBesideTheOthers(t *testing.T) {
+	const makefile = `
+$(shell mkfifo pipe 2>/dev/null)
+behind: ; @timeout 60 sh -c 'echo >pipe' && echo "behind at $$(nice)"
+ahead: ; @timeout 60 cat pipe >/dev/null && echo "ahead at $$(nice)"
+`
+	out, err := runSteps(t, makefile, "", "behind", "behind ahead")
+	niceness := regexp.MustCompile(`^== ahead\nahead at (.+)\n== behind\nbehind at (.+)\n`).FindStringSubmatch(out)
+	if err != nil || niceness == nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
-	return strings.Fields(lists[1] + " " + lists[2])
+	const lowestPriority = "19" // this test may itself run with it
+	if ahead, behind := niceness[1], niceness[2]; ahead == behind && ahead != lowestPriority {
+		t.Errorf("the background step has no lower priority:\n%s", out)
+	}
 }
+
+// runSteps runs .ci/steps in a folder that has only a Makefile, and returns its output.
+func runSteps(t *testing.T, makefile, ci, background, targets string) (string, error) {
+	t.Helper()
+	steps, err := filepath.Abs(".ci/steps")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(steps, append([]string{"--background", background}, strings.Fields(targets)...)...)
+	cmd.Dir = t.TempDir()
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "CI=" + ci}
+	if err := os.WriteFile(filepath.Join(cmd.Dir, "Makefile"), []byte(makefile), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// stepsIn returns the steps in lists of the Makefile, such as TEST_STEPS.
+func stepsIn(t *testing.T, lists ...string) (steps []string) {
+	t.Helper()
+	for _, list := range lists {
+		line := regexp.MustCompile(`(?m)^` + list + ` +:= (.*)`).FindStringSubmatch(read(t, "Makefile"))
+		if line == nil {
+			t.Fatalf("found no %s in the Makefile", list)
+		}
+		steps = append(steps, strings.Fields(line[1])...)
+	}
+	return steps
+}
+
+// dryRun returns the commands of make targets, with one variable in the environment. In place of the arguments that
+// select the tests of some steps, they have <run STEP...>.
+func dryRun(t *testing.T, variable string, targets ...string) string {
+	t.Helper()
+	cmd := exec.Command("make", append([]string{"--dry-run", "steps=<$1>"}, targets...)...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), variable}
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("make %s: %v\n%s", targets, err, out)
+	}
+	return string(out)
+}
+
+// selectedSteps matches a command of dryRun that runs tests, and captures their steps.
+var selectedSteps = regexp.MustCompile(`(?m)^.*<run ([^>]*)>`)
 
 func TestOnlyTheFastStepsUseTheTestCache(t *testing.T) {
-	usesCache := func(step, variable string) bool {
-		cmd := exec.Command("make", "--dry-run", step, "steps=")
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), variable}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", step, err, out)
-		}
-		return !strings.Contains(string(out), " -count 1 ")
-	}
-	for _, step := range stepsIn(t) {
-		isFast := step == "test-unit" || step == "test-cluster"
-		if usesCache(step, "RAPID_SEED=1") != isFast {
-			t.Errorf("%s uses the cache: %v", step, !isFast)
-		}
-		for _, variable := range []string{"CI=true", "RAPID_SEED=7", "RAPID_CHECKS=1000"} {
-			if isFast && usesCache(step, variable) {
-				t.Errorf("%s uses the cache with %s", step, variable)
+	steps := append(stepsIn(t, "TEST_STEPS", "FULL_STEPS", "E2E_PARTS"), "test-older")
+	for variable, want := range map[string][]string{
+		"RAPID_SEED=1":      {"test-unit", "test-cluster"},
+		"CI=true":           nil,
+		"RAPID_SEED=7":      nil,
+		"RAPID_CHECKS=1000": nil,
+	} {
+		commands := selectedSteps.FindAllStringSubmatch(dryRun(t, variable, steps...), -1)
+		var cached []string
+		for _, command := range commands {
+			if !strings.Contains(command[0], " -count 1 ") {
+				cached = append(cached, command[1])
 			}
+		}
+		if len(commands) != len(steps) || !slices.Equal(cached, want) {
+			t.Errorf("with %s, %q of %d steps use the cache; want %q of %d",
+				variable, cached, len(commands), want, len(steps))
 		}
 	}
 }
@@ -94,11 +138,12 @@ func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
 	if len(commands) == 0 {
 		t.Fatal("found no go test in the Makefile")
 	}
+	selectsSteps := regexp.MustCompile(`\$\(TESTS\)|\$\(call steps,run `)
 	for _, command := range commands {
 		if !strings.Contains(command, " -count") && !strings.Contains(command, "$(GOTEST)") {
 			t.Errorf("this line of the Makefile needs -count: %s", command)
 		}
-		if !slices.Contains(strings.Fields(command), "-run") && !strings.Contains(command, "$(TESTS)") {
+		if !slices.Contains(strings.Fields(command), "-run") && !selectsSteps.MatchString(command) {
 			t.Errorf("this line of the Makefile needs -run: %s", command)
 		}
 	}
@@ -166,15 +211,23 @@ func TestMakefileNamesExistingTests(t *testing.T) {
 	}
 }
 
-// The program "steps" assigns each test to exactly one step. So every test runs once, provided that each step runs the
-// tests assigned to it.
+// The program "steps" assigns each test to exactly one step. So the gate runs every test once, provided that its
+// commands select each step once.
 func TestEveryStepRunsItsTests(t *testing.T) {
-	for _, step := range append(stepsIn(t), "test-arm64") {
-		out, err := exec.Command("make", "--dry-run", step, "steps=<$1>").CombinedOutput()
-		if err != nil || strings.Count(string(out), "<run ") != 1 || !strings.Contains(string(out), "<run "+step+">") {
-			t.Errorf("%s must pass $(TESTS) to go test once: %v\n%s", step, err, out)
+	wantSelected := func(targets []string, want ...string) {
+		var selected []string
+		for _, command := range selectedSteps.FindAllStringSubmatch(dryRun(t, "CI=true", targets...), -1) {
+			selected = append(selected, strings.Fields(command[1])...)
+		}
+		if !slices.Equal(slices.Sorted(slices.Values(selected)), slices.Sorted(slices.Values(want))) {
+			t.Errorf("make %s runs the tests of %q; want %q", targets, selected, want)
 		}
 	}
+	gate := stepsIn(t, "TEST_STEPS", "FULL_STEPS")
+	e2eParts := stepsIn(t, "E2E_PARTS")
+	wantSelected(gate, slices.Concat(gate, e2eParts)...)
+	others := append(e2eParts, "test-older", "test-arm64")
+	wantSelected(others, others...)
 }
 
 // Scripts of users may call any target of the last release.
