@@ -154,6 +154,10 @@ func TestUpgradePage(t *testing.T) {
 		o.follow(commands[stop:])
 	}
 	o.desk.eventually(o.exports+"snipctl status", fmt.Sprint("format level ", storage.NewestLevel))
+	// The last release may have the same level, so only the versions show that the programs were replaced.
+	version, _ := versionOf(t, proctest.Binary(t, "snipdb"))
+	const countUpgraded = `snipctl status -o json | grep -c '"version": "%s"' | sed 's/$/ upgraded/'`
+	o.desk.eventually(o.exports+fmt.Sprintf(countUpgraded, version), "3 upgraded")
 	o.expect("snipctl doc get notes first", "Stored on three machines.")
 }
 

@@ -20,7 +20,21 @@ import (
 //test:shards
 func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
-	released := proctest.Released(t)
+	searchAcrossReleases(t, proctest.Released(t), false)
+}
+
+// This release knows neither neighbouring snippets nor reads of several owners. Its shard must refuse them rather than
+// ignore them.
+//
+//test:older
+func TestSearchesAcrossAShardThatLacksOptions(t *testing.T) {
+	skipIfShort(t)
+	searchAcrossReleases(t, proctest.Release(t, seventhRelease), true)
+}
+
+// searchAcrossReleases upgrades a shard from a released server. If lacksOptions is true, the requests that this server
+// doesn't know may be refused until then.
+func searchAcrossReleases(t *testing.T, released string, lacksOptions bool) {
 	t.Parallel()
 	single := proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0]
 	mixed := startRelease(t, released)
@@ -98,7 +112,7 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	}
 	compare("during the upgrade")
 	putManuals(old)
-	wantPages(t, current, true)
+	wantPages(t, current, lacksOptions)
 	allBut := func(omitted int) (others []wire.Owner) {
 		for i := 1; i < owners; i++ {
 			others = append(others, owner(omitted+i))
@@ -124,7 +138,9 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 		}
 		return refusals
 	}
-	t.Logf("during the upgrade, %d reads of several owners were refused", readOwners())
+	if refusals := readOwners(); refusals > 0 && !lacksOptions {
+		t.Errorf("during the upgrade, %d reads of several owners were refused", refusals)
+	}
 	writeOldCollection(old)
 	wantUsageOfARecount(t, current)
 
@@ -140,9 +156,9 @@ func TestSearchesAcrossShardsOfTwoReleases(t *testing.T) {
 	wantOwnerFeaturesWork(t, current, old)
 }
 
-// wantPages checks that the hits from all shards have their PDF page numbers. During an upgrade, a search that asks for
-// neighbouring snippets may be refused, but it must not return hits without their neighbours.
-func wantPages(t *testing.T, n *proctest.Node, upgrading bool) {
+// wantPages checks that the hits from all shards have their PDF page numbers. If mayRefuse is true, a search that asks
+// for neighbouring snippets may be refused, but it must not return hits without their neighbours.
+func wantPages(t *testing.T, n *proctest.Node, mayRefuse bool) {
 	const path = "/v1/collections/manuals/search?consistency=linearizable"
 	for neighbors := range 2 {
 		search := wire.SearchInput{Text: "crane", Limit: new(manuals), Neighbors: neighbors}
@@ -150,7 +166,7 @@ func wantPages(t *testing.T, n *proctest.Node, upgrading bool) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if upgrading && neighbors > 0 && response.Status == http.StatusServiceUnavailable {
+		if mayRefuse && neighbors > 0 && response.Status == http.StatusServiceUnavailable {
 			wantText(t, response.Problem().Detail, "older release")
 			continue
 		}

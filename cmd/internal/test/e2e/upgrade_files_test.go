@@ -17,7 +17,7 @@ import (
 //test:older
 func TestUploadsOfAnOwnerAcrossShardsOfTwoReleases(t *testing.T) {
 	skipIfShort(t)
-	released := proctest.Release(t, "a51f90c") // the last release without force_owner
+	released := proctest.Release(t, seventhRelease) // the last release without force_owner
 	t.Parallel()
 	c := startRelease(t, released)
 	var warnings []string

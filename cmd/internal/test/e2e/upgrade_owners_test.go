@@ -175,4 +175,3 @@ func wantOwnerFeaturesWork(t *testing.T, nodes ...*proctest.Node) {
 	}
 	mirror.catchUp(t, first)
 }
-

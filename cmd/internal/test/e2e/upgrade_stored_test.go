@@ -59,7 +59,7 @@ func TestUpgradeOfAKilledNode(t *testing.T) {
 	}
 }
 
-//test:unit
+//test:upgrade
 func TestEveryReleaseHasStoredData(t *testing.T) {
 	page, err := os.ReadFile("../../../../deploy/manual/reference/RELEASES.md")
 	if err != nil {
