@@ -121,6 +121,8 @@ release: ## test and tag a release: VERSION=v0.1.0
 	@[ -z "$$(git status --porcelain)" ] || { echo "commit your changes first"; exit 1; }
 	@! grep -i 'no version is tagged yet' README.md deploy/manual/UPGRADE.md || \
 		{ echo "correct these lines first"; exit 1; }
+	@[ -e $(RELEASED_DATA)/$(LAST_RELEASE).tar.gz ] || \
+		{ echo "first add $(LAST_RELEASE) to RELEASES.md, and run make released-data"; exit 1; }
 	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
 	.ci/run
 	CI=true $(MAKE) --no-print-directory upgrade
@@ -132,7 +134,7 @@ release: ## test and tag a release: VERSION=v0.1.0
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs and sums up. Each step is also a
 # target of its own. cluster/TESTING.md describes them.
 LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript lint-shell
-TEST_STEPS := test-unit test-cluster test-smoke
+TEST_STEPS := test-unit test-timed test-cluster test-smoke
 FULL_STEPS := test-long test-e2e test-clients test-models test-chaos test-crash test-mutants test-race
 
 # These steps mostly compute, and the others often wait for timers. So these run at a low priority beside the others.
@@ -147,9 +149,9 @@ ALL_TEST_STEPS := $(TEST_STEPS) $(FULL_STEPS) $(E2E_PARTS) test-older
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
 
-# quick is an alias for test-unit. It stays because earlier releases had it.
+# quick runs the unit tests. It stays because earlier releases had it.
 quick: setup
-	@.ci/steps test-unit
+	@.ci/steps test-unit test-timed
 
 test: setup ## run the fast tests that a change affects, and a cluster of three real nodes
 	@$(RUN_STEPS) $(TEST_STEPS)
@@ -181,7 +183,7 @@ GROWN     := $(HARNESSES)/compare/grown
 
 # A directive such as //test:shards assigns a test to a step: see $(HARNESSES)/steps. TESTS expands to the arguments
 # that select the tests of the current target. They would fill a screen, so commands that use TESTS aren't echoed. Every
-# test command needs a -run flag: without it, only the tests of test-unit and test-cluster run (see storage/teststep).
+# test command needs a -run flag: without it, only the tests of the fast steps run (see storage/teststep).
 steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS) test-arm64' $1), \
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
@@ -194,6 +196,10 @@ test-unit:
 
 test-long:
 	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
+
+# These unit tests have deadlines that they could miss in the background.
+test-timed:
+	@$(CACHED) -p 2 $(TESTS)
 
 test-cluster:
 	@$(CACHED) -p 1 -parallel 6 $(TESTS)

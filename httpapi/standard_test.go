@@ -72,6 +72,7 @@ func TestPostWithAnExistingID(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestTransferLeader(t *testing.T) {
 	n := startNode(t, nil)
 	lead := func(l contract.LeaderInfo) func(string) error {

@@ -287,6 +287,7 @@ func TestExpiredWriteIsNotProposed(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestReadTimeouts(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", "")

@@ -172,6 +172,7 @@ func TestImportOfAFolder(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestImportThatBreaksOffSaysWhereToContinue(t *testing.T) {
 	url, _ := importServer(t, func(id string) int {
 		if id == "b" {

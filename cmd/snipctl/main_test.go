@@ -97,6 +97,7 @@ func problem(code wire.Code) wire.Problem {
 	}
 }
 
+//test:timed
 func TestExitCodes(t *testing.T) {
 	for _, c := range []struct {
 		name     string

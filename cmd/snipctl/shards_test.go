@@ -34,6 +34,7 @@ func shardedStatus() *wire.Status {
 	return s
 }
 
+//test:timed
 func TestShards(t *testing.T) {
 	status := shardedStatus()
 	url := fakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
@@ -98,6 +99,8 @@ func TestAMemberOfAnotherShardIsRemovedThere(t *testing.T) {
 }
 
 // A node that can't reach the default shard still has a leader and is ready, but accepts revoked tokens.
+//
+//test:timed
 func TestAStaleCatalogIsReported(t *testing.T) {
 	status := shardedStatus()
 	status.Shards[1].Nodes[0].StaleCatalog = true

@@ -238,6 +238,8 @@ func TestEndpointsOfDifferentClusters(t *testing.T) {
 
 // A node with a new disk is ready before it has its vote. If the next node were stopped then, there would be no
 // majority.
+//
+//test:timed
 func TestWaitForVotes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

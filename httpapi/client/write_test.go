@@ -45,6 +45,7 @@ func TestWritesGoToTheLeader(t *testing.T) {
 	})
 }
 
+//test:timed
 func TestLeaderHint(t *testing.T) {
 	c := newFakeCluster(t, 2)
 	c.leader = 1
@@ -287,6 +288,7 @@ func TestRefusalAfterALostAnswer(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestFailoverFromAHangingNode(t *testing.T) {
 	c := newFakeCluster(t, 2)
 	cl := c.client(func(o *Options) { o.AttemptTimeout = time.Second })

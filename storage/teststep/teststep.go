@@ -5,9 +5,9 @@
 // the test in test-shards. A directive above TestMain is the default for the package. All other tests belong to
 // test-unit.
 //
-// If a package's tests import this package, `go test` without -run runs only the tests of test-unit and test-cluster.
-// The other tests take minutes, build programs or download something. They are enabled by the -run flag rather than by
-// an environment variable, because Go's test cache ignores variables that are read before the tests begin.
+// If a package's tests import this package, `go test` without -run runs only the tests of plainSteps. The other tests
+// take minutes, build programs or download something. They are enabled by the -run flag rather than by an environment
+// variable, because Go's test cache ignores variables that are read before the tests begin.
 package teststep
 
 import (
@@ -20,7 +20,7 @@ import (
 )
 
 // plainSteps are the steps whose tests `go test` runs if it has no -run flag.
-var plainSteps = []string{defaultStep, "test-cluster"}
+var plainSteps = []string{defaultStep, "test-timed", "test-cluster"}
 
 // init adds a -test.skip flag for the tests of the longer steps. It runs before package testing parses its flags, so
 // neither a test nor TestMain needs to call anything.

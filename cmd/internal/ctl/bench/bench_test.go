@@ -144,6 +144,7 @@ func TestKV(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestOverload(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")
@@ -200,6 +201,7 @@ func TestCollectionOfOthersIsNotChanged(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestOverloadSaysWhyNothingWasAccepted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

@@ -109,10 +109,12 @@ func dryRun(t *testing.T, variable string, targets ...string) string {
 // selectedSteps matches a command of dryRun that runs tests, and captures their steps.
 var selectedSteps = regexp.MustCompile(`(?m)^.*<run ([^>]*)>`)
 
+var fastSteps = []string{"test-unit", "test-timed", "test-cluster"}
+
 func TestOnlyTheFastStepsUseTheTestCache(t *testing.T) {
 	steps := append(stepsIn(t, "TEST_STEPS", "FULL_STEPS", "E2E_PARTS"), "test-older")
 	for variable, want := range map[string][]string{
-		"RAPID_SEED=1":      {"test-unit", "test-cluster"},
+		"RAPID_SEED=1":      fastSteps,
 		"CI=true":           nil,
 		"RAPID_SEED=7":      nil,
 		"RAPID_CHECKS=1000": nil,
@@ -182,7 +184,7 @@ func TestAPlainGoTestLeavesOutTheLongerSteps(t *testing.T) {
 	hasTeststep := func(imported string) bool {
 		return imported == teststepPath || all[imported] != nil && slices.Contains(all[imported].Deps, teststepPath)
 	}
-	isLonger := func(test teststep.Test) bool { return test.Step != "test-unit" && test.Step != "test-cluster" }
+	isLonger := func(test teststep.Test) bool { return !slices.Contains(fastSteps, test.Step) }
 	for name, p := range all {
 		imports := slices.Concat(p.TestImports, p.XTestImports)
 		if !strings.HasPrefix(name, module) || slices.ContainsFunc(imports, hasTeststep) {
