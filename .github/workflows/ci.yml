@@ -17,7 +17,7 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 90
     # Debian 12 has RocksDB 7.8, and Ubuntu doesn't. The container is privileged because tests mount file systems and
     # create network namespaces. Its init process reaps the orphans of the processes that tests kill.
     container:
