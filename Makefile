@@ -188,6 +188,10 @@ steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS)
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
 
+# These unit tests have deadlines that they could miss in the background.
+test-timed:
+	@$(CACHED) -p 2 $(TESTS)
+
 # test-unit and test-long run more tests at once than Go does by default on two cores, because many of their tests wait
 # for a disk or a timer. The steps after them start Raft clusters, whose election timers would fire if other tests took
 # too much CPU time away. So those steps run one package at a time, and only tests that mostly wait run in parallel.
@@ -196,10 +200,6 @@ test-unit:
 
 test-long:
 	@$(GOTEST) -p $$(($$(nproc) + 1)) -parallel 4 $(TESTS)
-
-# These unit tests have deadlines that they could miss in the background.
-test-timed:
-	@$(CACHED) -p 2 $(TESTS)
 
 test-cluster:
 	@$(CACHED) -p 1 -parallel 6 $(TESTS)
