@@ -51,6 +51,13 @@ func (c *catchUp) roundApplied(r *round) bool {
 	return c.done
 }
 
+// lastAnswer returns when a round has last succeeded, or the zero time.
+func (c *catchUp) lastAnswer() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.answered
+}
+
 func (c *catchUp) isDone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -197,11 +197,12 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal, byte
 			return nil, exhausted
 		}
 	}
-	pr, err := p.prepare(first.command, first.encoded, max(first.ms, p.host.o.Now().UnixMilli()))
+	pr, err := p.prepare(first.command, first.encoded)
 	if err != nil {
 		p.reservation.Release(first.owner, 1)
 		return nil, err
 	}
+	pr.ms = max(pr.ms, first.ms)
 	pr.owner = first.owner
 	pr.deadline = first.deadline
 	pr.divisible = first.divisible

@@ -18,9 +18,6 @@ const (
 	diskPollInterval = 500 * time.Millisecond
 	// diskIdleInterval takes its place while all disks have space and no entries are applied.
 	diskIdleInterval = 2 * time.Second
-	// lowDiskFactor multiplies the timeouts of a follower with a low disk, so that others stand for
-	// election first.
-	lowDiskFactor = 3
 	// A leader with a low or slow disk hands over at once. If it is elected again, it waits for
 	// firstTransferWait election timeouts before the next transfer, then twice as long, up to
 	// longestTransferWait. When it has needed no transfer for twice its last wait, the wait starts from 0.
@@ -47,6 +44,7 @@ type diskRole struct {
 	proposals  *proposals
 	gate       *admission.Gate
 	disk       *timedStore
+	timers     *timers
 
 	// Only run uses the fields below.
 	notBefore time.Time     // the earliest time of the next transfer
@@ -55,24 +53,13 @@ type diskRole struct {
 }
 
 func (d *diskRole) run(ctx context.Context) {
-	slow := false
 	for contract.Pause(ctx, diskPollInterval) {
 		applied, _ := d.replica.state.Applied()
 		if !d.disk.hangs() {
 			d.proposals.suspended.Store(false)
 		}
 		leads := d.replica.leads()
-		if want := d.gate.Disk().Low && !leads; want != slow {
-			factor := time.Duration(1)
-			if want {
-				factor = lowDiskFactor
-			}
-			if err := d.replica.setTimers(factor*d.o.HeartbeatTimeout, factor*d.o.ElectionTimeout); err != nil {
-				d.log.Warn("could not change the timers", "error", err)
-			} else {
-				slow = want
-			}
-		}
+		d.timers.update()
 		mayLead := d.gate.MayLead()
 		anyFull := false
 		if leads {

@@ -20,7 +20,7 @@ func (l *leadership) removeExpired(ctx context.Context, lastCheck *time.Time) {
 	}
 	*lastCheck = time.Now()
 	for range maxExpireCommands {
-		deletion, err := l.expired(ctx, l.host.o.Now().UnixMilli())
+		deletion, err := l.expired(ctx, l.clock.now().UnixMilli())
 		if err != nil || deletion == nil {
 			return
 		}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -14,9 +13,12 @@ import (
 )
 
 const (
-	// leaderPollInterval is how often a node that waits for the leader's response checks whether that leader still
-	// leads.
-	leaderPollInterval = 100 * time.Millisecond
+	// leaderPollInterval is how often a write that waits for a leader, or for its response, checks who leads.
+	leaderPollInterval = 25 * time.Millisecond
+	// slowResponse is how long a follower waits for the leader's response before it begins these checks.
+	slowResponse = 100 * time.Millisecond
+	// outageFactor is after how many election timeouts without a leader a node stops holding writes.
+	outageFactor = 4
 	// leaderGrace is how long a follower still waits for the old leader's response after it has learned of a new
 	// leader. An old leader that is alive has failed its pending writes by then, and has reported that.
 	leaderGrace = 500 * time.Millisecond
@@ -29,11 +31,16 @@ type forwarder struct {
 	endpoint  *peers.Endpoint
 	fencing   *fencingState
 	proposals *proposals
+	reads     *reads
+	started   time.Time
 	outbox    outbox.Outbox // to the leader
 }
 
 func (g *Group) newForwarder() *forwarder {
-	f := &forwarder{replica: g.replica, endpoint: g.endpoint, fencing: g.fencing, proposals: g.proposals}
+	f := &forwarder{
+		replica: g.replica, endpoint: g.endpoint, fencing: g.fencing, proposals: g.proposals, reads: g.reads,
+		started: g.started,
+	}
 	f.outbox.Ctx = g.tasks.ctx
 	f.outbox.Run = g.tasks.run
 	f.outbox.Deliver = f.deliver
@@ -43,8 +50,9 @@ func (g *Group) newForwarder() *forwarder {
 // propose has the leader propose a client's command. With a nil command, it only checks whether the leader would
 // admit a write now.
 //
-// If the leader changes meanwhile, the command is sent to the new leader. A command whose outcome is unknown is sent
-// again only if it has an idempotency key (invariant G4).
+// If the leader changes meanwhile, the command is sent to the new leader. It waits for that leader for an election
+// timeout, so that a change of the leader only delays it. A command whose outcome is unknown is sent again only if it
+// has an idempotency key (invariant G4).
 func (f *forwarder) propose(
 	ctx context.Context, w contract.Write, c *command.Command,
 ) (result *command.Result, err error) {
@@ -57,41 +65,88 @@ func (f *forwarder) propose(
 			return nil, err
 		}
 	}
-	maybeApplied := false // an earlier attempt may have been applied
+	var tried attempts
 	for {
 		leader, _ := f.replica.leader()
-		switch {
-		case f.replica.leads():
-			result, err = f.proposeLocally(ctx, w, c, encoded)
-		case leader == "" || leader == f.replica.id:
-			err = contract.ErrNoLeader
-		default:
-			result, err = f.outbox.Send(ctx, w, encoded, c.ConflictKey())
+		attempt := w
+		if leader == tried.leader && leader != "" {
+			attempt.Operations = 0 // this leader has charged its rate limit already, if it got the command
 		}
-		if err == nil || ctx.Err() != nil {
+		result, err = f.proposeAt(ctx, leader, attempt, c, encoded)
+		if err == nil || ctx.Err() != nil || !tried.mayRepeat(leader, c, err) || !f.awaitLeader(ctx, &tried) {
 			break
 		}
-		// Try again only if this node has learned of another leader meanwhile.
-		next, _ := f.replica.leader()
-		if next == "" || next == leader {
-			break
-		}
-		var notLeader *contract.NotLeaderError
-		refused := errors.Is(err, contract.ErrNoLeader) || errors.As(err, &notLeader)
-		unknown := contract.Outcome(err) == contract.OutcomeUnknown
-		safeToRepeat := refused || (unknown && c.GetIdempotency() != nil)
-		if !safeToRepeat {
-			break
-		}
-		maybeApplied = maybeApplied || unknown
 	}
 	// After an attempt with an unknown outcome, only a result that the state machine stores under the idempotency key
 	// is conclusive. Any other result says nothing about the earlier attempt.
 	conclusive := err == nil && result.GetOutcome().Kept()
-	if maybeApplied && !conclusive {
+	if tried.maybeApplied && !conclusive {
 		return nil, &contract.OutcomeUnknownError{Cause: err}
 	}
 	return result, err
+}
+
+// attempts is what is known about the failed attempts to propose one command.
+type attempts struct {
+	failedAt     time.Time // when the first one ended
+	leader       string    // of the last one; "" if there was none
+	maybeApplied bool      // whether the outcome of any is unknown
+	unansweredBy string    // the leader of the last one with an unknown outcome
+}
+
+// mayRepeat notes a failed attempt, and reports whether another one is safe and may succeed.
+func (a *attempts) mayRepeat(leader string, c *command.Command, err error) bool {
+	if a.failedAt.IsZero() {
+		a.failedAt = time.Now()
+	}
+	a.leader = leader
+	if contract.Outcome(err) != contract.OutcomeUnknown {
+		return contract.NeedsNextLeader(err)
+	}
+	// A leader that has died refuses the next connection. If it fails in this way twice, it is alive, and each further
+	// attempt could add an entry to the log.
+	if c.GetIdempotency() == nil || a.maybeApplied && a.unansweredBy == leader {
+		return false
+	}
+	a.maybeApplied = true
+	a.unansweredBy = leader
+	return true
+}
+
+// proposeAt makes one attempt. leader is the leader that this node knows, or "".
+func (f *forwarder) proposeAt(
+	ctx context.Context, leader string, w contract.Write, c *command.Command, encoded []byte,
+) (*command.Result, error) {
+	switch {
+	case f.replica.leads():
+		return f.proposeLocally(ctx, w, c, encoded)
+	case leader == "" || leader == f.replica.id:
+		return nil, contract.ErrNoLeader
+	}
+	return f.outbox.Send(ctx, w, encoded, c.ConflictKey())
+}
+
+// awaitLeader pauses before the next attempt, unless there is a new leader already. It returns false if the write has
+// waited long enough, or waiting is useless.
+func (f *forwarder) awaitLeader(ctx context.Context, tried *attempts) bool {
+	if next, _ := f.replica.leader(); next != "" && next != tried.leader {
+		return true
+	}
+	// A node whose disk hangs may never learn of the next leader, and one that is fenced must not use it.
+	if f.proposals.suspended.Load() || f.fencing.checkMember() != nil {
+		return false
+	}
+	// In a long outage, no election is about to end. Waiting would keep clients from trying other nodes, and would take
+	// the API's capacity from the writes to other shards.
+	confirmed := f.reads.catchUp.lastAnswer()
+	if confirmed.IsZero() {
+		confirmed = f.started
+	}
+	timeout := f.proposals.o.ElectionTimeout
+	if time.Since(tried.failedAt) >= timeout || time.Since(confirmed) >= outageFactor*timeout {
+		return false
+	}
+	return contract.Pause(ctx, leaderPollInterval)
 }
 
 // proposeLocally admits and proposes a command on this node, which is the leader.
@@ -122,16 +177,19 @@ func (f *forwarder) deliver(ctx context.Context, body []byte) ([]byte, error) {
 }
 
 // cancelOnNewLeader cancels a request leaderGrace after this node has learned of another leader. A frozen or
-// partitioned leader doesn't close its connections, so the request would otherwise wait until its deadline. Call stop
-// when the request has ended.
+// partitioned leader doesn't close its connections, so the request would otherwise wait until its deadline. A leader
+// that this node has lost gets no grace. Call stop when the request has ended.
 func (f *forwarder) cancelOnNewLeader(ctx context.Context, cancel context.CancelFunc, leader string) (stop func()) {
+	term := f.replica.term()
 	// Nearly every request ends before the first poll, so the polling goroutine rarely starts.
-	watch := time.AfterFunc(leaderPollInterval, func() {
+	watch := time.AfterFunc(slowResponse, func() {
 		var since time.Time // when this node first saw another leader; zero while it sees none
 		for contract.Pause(ctx, leaderPollInterval) {
 			switch now, _ := f.replica.leader(); {
 			case now == "" || now == leader:
 				since = time.Time{}
+			case f.replica.silence.lossIn(term) != nil:
+				cancel()
 			case since.IsZero():
 				since = time.Now()
 			case time.Since(since) >= leaderGrace:

@@ -39,6 +39,7 @@ type Group struct {
 	metrics  *metrics
 	identity *identity
 	replica  *replica
+	clock    *majorityClock
 	roster   *roster
 	fencing  *fencingState
 	parts    Parts
@@ -48,14 +49,17 @@ type Group struct {
 	disk       *timedStore
 	entries    *raftlog.Log
 	votes      *raftlog.Votes
+	voteDisk   *timedVotes
 	endpoint   *peers.Endpoint
 	gate       *admission.Gate
 	search     *bootstrap.Search
 	check      *statecheck.Check
 	scan       *statecheck.Scan
+	timers     *timers
+	succession *succession
 	proposals  *proposals
-	forwarder  *forwarder
 	reads      *reads
+	forwarder  *forwarder
 	snapshots  *snapshots
 	membership *membership
 	leadership *leadership
@@ -126,6 +130,8 @@ func (g *Group) build() {
 	registerer := GroupRegisterer(host.Registerer, g.o.Name)
 	g.metrics = newMetrics(registerer)
 	g.replica = &replica{id: id, entries: g.entries, state: g.state}
+	g.replica.silence.streamClosed = make(chan struct{}, 1)
+	g.clock = newMajorityClock(host.Now, g.replica, g.log)
 	g.endpoint = g.host.port.NewEndpoint(g.o.Name)
 	g.gate = admission.NewGate(host.Admission, admission.GroupOptions{
 		ApplyGap:   g.applyGap,
@@ -145,6 +151,7 @@ func (g *Group) build() {
 		replica:         g.replica,
 		state:           g.state,
 		endpoint:        g.endpoint,
+		clock:           g.clock,
 		log:             g.log,
 		takeoverTimeout: takeoverTimeoutFactor * g.o.ElectionTimeout,
 		moved:           map[string]move{},
@@ -172,9 +179,14 @@ func (g *Group) build() {
 	g.fencing.uptime.gap = maxLeaderGap*g.o.ElectionTimeout + g.o.HeartbeatTimeout
 	g.fencing.successor.Store(g.identity.record().Successor)
 
+	g.timers = &timers{o: g.o, log: g.log, replica: g.replica, gate: g.gate, check: g.check}
+	g.voteDisk = &timedVotes{StableStore: g.votes, wrote: g.timers.wroteVote}
+	g.succession = &succession{
+		o: g.o, log: g.log, replica: g.replica, roster: g.roster, fencing: g.fencing, gate: g.gate, disk: g.disk,
+	}
 	g.proposals = g.newProposals()
-	g.forwarder = g.newForwarder()
 	g.reads = g.newReads()
+	g.forwarder = g.newForwarder()
 	store := &recordingSnapshots{SnapshotStore: g.parts.Snapshots, dir: g.o.DataDir}
 	g.parts.Snapshots = store
 	g.snapshots = &snapshots{
@@ -202,7 +214,7 @@ func (g *Group) build() {
 		admit:     g.parts.AdmitMember,
 	}
 	g.leadership = &leadership{
-		o: g.o, host: g.host, log: g.log, state: g.state, metrics: g.metrics, identity: g.identity,
+		o: g.o, clock: g.clock, log: g.log, state: g.state, metrics: g.metrics, identity: g.identity,
 		replica: g.replica, roster: g.roster, fencing: g.fencing,
 		proposals:  g.proposals,
 		membership: g.membership,
@@ -210,7 +222,7 @@ func (g *Group) build() {
 	}
 	g.diskRole = &diskRole{
 		o: g.o, log: g.log, metrics: g.metrics, replica: g.replica, roster: g.roster,
-		leadership: g.leadership, gate: g.gate, disk: g.disk, proposals: g.proposals,
+		leadership: g.leadership, gate: g.gate, disk: g.disk, proposals: g.proposals, timers: g.timers,
 	}
 	g.presence = &presence{
 		o: g.o, host: g.host, log: g.log, state: g.state, identity: g.identity, replica: g.replica,
@@ -239,8 +251,8 @@ func (g *Group) Propose(ctx context.Context, c *command.Command) (*command.Resul
 }
 
 // ProposeFor writes a client's command to the log, whichever node leads, and returns its result. The
-// leader decides whether it takes the command, and dates it. contract.Outcome returns what an error
-// means for the data:
+// leader decides whether it takes the command, and dates it. During a change of the leader, the command waits for
+// about an election timeout. contract.Outcome returns what an error means for the data:
 //
 //   - not applied: *contract.NotLeaderError, *contract.OverloadError, contract.ErrNoLeader,
 //     ErrNotReady, ErrShutdown, ErrExpired, ErrTooLarge, ErrToken, ErrOldRelease;
@@ -360,7 +372,8 @@ func (g *Group) PromoteMember(ctx context.Context, id string) error {
 	return g.membership.change(ctx, &changeRequest{Op: opPromote, ID: id})
 }
 
-// TransferLeadership makes another voter the leader. If to is "", the leader chooses.
+// TransferLeadership makes another voter the leader. If to is "", the leader chooses. It waits until that voter has
+// caught up, and is refused if the context's deadline comes first.
 func (g *Group) TransferLeadership(ctx context.Context, to string) error {
 	return g.membership.change(ctx, &changeRequest{Op: opTransfer, ID: to})
 }
@@ -460,7 +473,7 @@ func (g *Group) Close(ctx context.Context) error {
 			g.fencing.closing.Store(true)
 			g.proposals.close()
 			g.drain(ctx)
-			g.leadership.transferLeadership(ctx)
+			g.leadership.handOverAtStop(ctx)
 		}
 		g.closeErr = g.release(ctx)
 	})

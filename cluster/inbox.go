@@ -34,6 +34,7 @@ type inbox struct {
 	// installBegins is called when Raft gets a snapshot. It may be nil.
 	installBegins func()
 	window        *applyWindow
+	silence       *leaderSilence
 	// leaderCommit is the commit index of the leader's last request, before the window has lowered it.
 	leaderCommit atomic.Uint64
 
@@ -60,6 +61,7 @@ func newInbox(t *transport, admit func(raft.RPC) bool, window *applyWindow) *inb
 		admit:     admit,
 		commits:   make(chan namedCommit, 1),
 		window:    window,
+		silence:   &window.replica.silence,
 	}
 }
 
@@ -136,6 +138,7 @@ func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
 	a, isAppend := rpc.Command.(*raft.AppendEntriesRequest)
 	if isAppend && a.Term >= b.last.request.Term {
 		b.heard = time.Now()
+		b.silence.heard(a.Term)
 	}
 	if isAppend && len(a.Entries) > 0 {
 		// A new append means that the sender of the delayed one has given up, or is no longer the leader.
@@ -201,6 +204,11 @@ func (b *inbox) grantCommit(ctx context.Context) {
 
 // send waits until Raft takes a request. snapshot is the install that the request begins, or nil.
 func (b *inbox) send(ctx context.Context, rpc raft.RPC, snapshot *install) {
+	// The leader's heartbeats queue up behind its earlier request. A candidate's request must not end a silence.
+	if _, isAppend := rpc.Command.(*raft.AppendEntriesRequest); isAppend || snapshot != nil {
+		b.silence.setDeaf(true)
+		defer b.silence.setDeaf(false)
+	}
 	select {
 	case b.requests <- rpc:
 		b.install.Store(snapshot) // Raft handles one request at a time, so an earlier install has ended

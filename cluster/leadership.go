@@ -24,7 +24,7 @@ const (
 // ticks, keeps its own address up to date, promotes nodes, and deletes what has expired.
 type leadership struct {
 	o          Options
-	host       *Host
+	clock      *majorityClock
 	log        *slog.Logger
 	state      StateMachine
 	metrics    *metrics
@@ -106,6 +106,7 @@ func (l *leadership) startDuties(ctx context.Context, term uint64) (end func()) 
 func (l *leadership) duties(ctx context.Context, term uint64) {
 	var ticked, lastExpiryCheck time.Time
 	keepUpSince := map[raft.ServerID]time.Time{}
+	l.compareClockOnce(ctx)
 	for {
 		if l.state.ClusterID() == "" {
 			l.initCluster(ctx)
@@ -134,6 +135,18 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 		if !l.pause(ctx, due) {
 			return
 		}
+	}
+}
+
+// compareClockOnce asks the voters for their clocks, if this node can't date commands yet. If too few of them report
+// one, it trusts its own.
+func (l *leadership) compareClockOnce(ctx context.Context) {
+	if l.clock.mayDate() {
+		return
+	}
+	l.roster.progress(ctx, l.replica.otherVoters())
+	if ctx.Err() == nil {
+		l.clock.gaveUp.Store(true)
 	}
 }
 

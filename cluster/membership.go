@@ -103,7 +103,7 @@ func (m *membership) onChange(ctx context.Context, req *changeRequest) (*empty, 
 	case opPromote:
 		err = m.promote(ctx, req.ID)
 	case opTransfer:
-		err = m.transfer(ctx, req.ID)
+		err = m.transferWhenCaughtUp(ctx, req.ID)
 	default:
 		err = refused("unknown change %q", req.Op)
 	}
@@ -443,47 +443,4 @@ func (m *membership) candidates() []raft.Server {
 		}
 	}
 	return candidates
-}
-
-// transfer gives the leadership to a voter, or to the best one if to is "". The library might
-// choose a dead node, and a transfer must not fail (hashicorp/raft #696).
-func (m *membership) transfer(ctx context.Context, to string) error {
-	if to == m.roster.self.ID {
-		return nil
-	}
-	voters := m.replica.otherVoters()
-	if to != "" {
-		s, member := m.replica.server(to)
-		if !member {
-			return notMember(to)
-		}
-		if s.Suffrage != raft.Voter {
-			return refused("node %s has no vote, so it can't lead: promote it first", to)
-		}
-		voters = []raft.Server{s}
-	}
-	if len(voters) == 0 {
-		return refused("there is no other voter that could lead")
-	}
-	progress := m.roster.progress(ctx, voters)
-	var best *raft.Server
-	for i, s := range voters {
-		p, ok := progress[s.ID]
-		if !ok || p.Restoring || p.Diverged {
-			continue
-		}
-		if best == nil || p.leadsBetter(progress[best.ID]) {
-			best = &voters[i]
-		}
-	}
-	if best == nil {
-		return refused("no other voter answers: the leadership stays here")
-	}
-	if err := wait(ctx, m.replica.raft.Load().LeadershipTransferToServer(best.ID, best.Address)); err != nil {
-		if ctx.Err() != nil {
-			return &contract.OutcomeUnknownError{Cause: err} // it may still be under way
-		}
-		return fmt.Errorf("%w: transfer to %s: %w", contract.ErrNotReady, best.ID, err)
-	}
-	return nil
 }

@@ -33,16 +33,16 @@ type Options struct {
 	// HeartbeatTimeout is how long a follower waits for its leader before it stands for election,
 	// and ElectionTimeout how long an election may take. Default 1.5 s and 2 s.
 	//
-	// Raft's timer for a follower is one to two HeartbeatTimeouts long, so a dead leader is noticed
-	// within three of them. A shorter time would cause elections when an fsync delays the response to
-	// a heartbeat.
+	// A silent leader is replaced after five sixths of HeartbeatTimeout, and one whose process has ended at once: see
+	// succession. A shorter time would cause elections when an fsync delays the response to a heartbeat.
+	// ElectionTimeout is also how long a refused write waits for the next leader.
 	HeartbeatTimeout time.Duration
 	ElectionTimeout  time.Duration
 	// TickInterval is how often the leader moves the replicated clock, and all nodes record the
 	// hash of their state. They compare the hashes twice as often. Default 10 s.
 	TickInterval time.Duration
 	// LogWriteLimit is how long one write to the log may take before the process exits, so that a leader with a hung
-	// disk is replaced. A node without other voters keeps waiting instead. Default 10 s.
+	// disk is replaced. A node keeps waiting instead if the others can't go on without it. Default 10 s.
 	LogWriteLimit time.Duration
 	// PromoteAfter is how long a new node must have kept up to get a vote. Default 3 s.
 	PromoteAfter time.Duration
@@ -59,6 +59,11 @@ type Options struct {
 
 	tuning tuning
 }
+
+// leaderLease is how long a leader may go without contact to a majority before it steps down. It must do so before the
+// others elect a new one. The lease is shorter than the heartbeat timeout by notices.maxSilence, because the transport
+// may return a cached response of that age, which Raft counts as fresh contact.
+func (o Options) leaderLease() time.Duration { return o.HeartbeatTimeout * 5 / 6 }
 
 // tuning has options that only tests and benchmarks change.
 type tuning struct {

@@ -77,6 +77,7 @@ type proposals struct {
 	metrics *metrics
 	replica *replica
 	roster  *roster
+	clock   *majorityClock
 	// admit is Parts.Admit.
 	admit func(w contract.Write, propose bool) error
 	gate  *admission.Gate
@@ -109,8 +110,8 @@ type proposals struct {
 func (g *Group) newProposals() *proposals {
 	p := &proposals{
 		o: g.o, host: g.host, log: g.log, state: g.state, tasks: g.tasks, metrics: g.metrics, replica: g.replica,
-		roster: g.roster,
-		admit:  g.parts.Admit, gate: g.gate, drained: make(chan struct{}),
+		roster: g.roster, clock: g.clock,
+		admit: g.parts.Admit, gate: g.gate, drained: make(chan struct{}),
 		transferring: make(chan struct{}, 1),
 		costs:        g.parts.Costs,
 		reservation:  fair.NewSemaphore(fair.Limits{Capacity: 1}),
@@ -126,7 +127,7 @@ func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.R
 	if err != nil {
 		return nil, err
 	}
-	pr, err := p.prepare(c, encoded, p.host.o.Now().UnixMilli())
+	pr, err := p.prepare(c, encoded)
 	if err == nil {
 		err = p.enqueue(pr)
 	}
@@ -157,16 +158,18 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	if c == nil {
 		return nil, p.gate.CheckFor(o, 0, false)
 	}
+	pr, err := p.prepare(c, encoded)
+	if err != nil {
+		return nil, err
+	}
 	// With shards, a command carries the newest timestamp that its sender has seen from any shard, whose leader's
 	// clock may be ahead. The command may depend on that earlier write, and a point-in-time restore must not keep it
 	// without its cause. So it is not dated earlier, unless the clocks differ by maxClockSkew or more.
-	ms := p.host.o.Now().UnixMilli()
-	if ahead := c.GetProposedMs() - ms; ahead > 0 && ahead < maxClockSkew.Milliseconds() {
-		ms = c.GetProposedMs()
+	if ahead := c.GetProposedMs() - pr.ms; ahead > 0 && ahead < maxClockSkew.Milliseconds() {
+		pr.ms = c.GetProposedMs()
 	}
-	pr, err := p.prepare(c, encoded, ms)
-	if err != nil || bypassesAdmission(c) {
-		return pr, err
+	if bypassesAdmission(c) {
+		return pr, nil
 	}
 	if err := p.gate.AcquireFor(o, int64(len(encoded)), allowedWhenLow(c)); err != nil {
 		return nil, err
@@ -177,18 +180,21 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	return pr, nil
 }
 
-// prepare returns a proposal for enqueue, with the timestamp ms.
-func (p *proposals) prepare(c *command.Command, encoded []byte, ms int64) (*proposal, error) {
+// prepare returns a proposal for enqueue, dated now.
+func (p *proposals) prepare(c *command.Command, encoded []byte) (*proposal, error) {
 	if !p.replica.leads() {
 		return nil, p.roster.notLeader()
 	}
 	if p.suspended.Load() {
 		return nil, errDiskHangs
 	}
+	if !p.clock.mayDate() {
+		return nil, errCatchingUp
+	}
 	if term := p.replica.term(); p.timestampTerm.Load() != term {
 		p.loadLastTimestamp(term)
 	}
-	pr := &proposal{encoded: encoded, key: c.ConflictKey(), ms: ms, done: make(chan struct{})}
+	pr := &proposal{encoded: encoded, key: c.ConflictKey(), ms: p.clock.now().UnixMilli(), done: make(chan struct{})}
 	if hasCost(c) {
 		pr.command = c
 	}

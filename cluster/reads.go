@@ -26,6 +26,8 @@ const (
 	boundedMemory = time.Minute
 	// maxIdlePoll bounds the time between two rounds. It keeps the staleness of a healthy node below that of the alert.
 	maxIdlePoll = 2 * time.Second
+	// looseStaleness is the bound from which a read is served without rounds beyond those of an idle node.
+	looseStaleness = 5 * maxIdlePoll
 )
 
 // round gets a verified commit index for all readers that came before it started. A reader never
@@ -419,10 +421,18 @@ func (g *reads) retry(ctx context.Context, cause error) error {
 	return cause
 }
 
-// bounded returns when this node's state is at most that old.
-func (g *reads) bounded(ctx context.Context, staleness time.Duration) (contract.ReadStamp, error) {
+// pollQuickly keeps the rounds at the rate that bounded reads need, for the next boundedMemory.
+func (g *reads) pollQuickly() {
 	if at := g.boundedAt.Swap(new(time.Now())); at == nil || time.Since(*at) >= boundedMemory {
 		_, _ = g.enter(0) // request a read round now, because the next periodic one may be far off
+	}
+}
+
+// bounded returns when this node's state is at most that old.
+func (g *reads) bounded(ctx context.Context, staleness time.Duration) (contract.ReadStamp, error) {
+	// The slow polls of an idle node are enough for a loose bound, such as that of a load balancer's health check.
+	if staleness < looseStaleness {
+		g.pollQuickly()
 	}
 	for {
 		if err := g.mayAsk(); err != nil {

@@ -22,6 +22,7 @@ type replica struct {
 	id      string
 	entries *raftlog.Log
 	state   StateMachine
+	silence leaderSilence
 
 	// raft is nil until this node may take part; see Group.startRaft.
 	raft  atomic.Pointer[raft.Raft]
@@ -36,6 +37,12 @@ func (r *replica) running() bool { return r.raft.Load() != nil }
 func (r *replica) leads() bool {
 	instance := r.raft.Load()
 	return instance != nil && instance.State() == raft.Leader
+}
+
+// campaignsIn reports whether this node is a candidate in a term.
+func (r *replica) campaignsIn(term uint64) bool {
+	instance := r.raft.Load()
+	return instance != nil && instance.State() == raft.Candidate && instance.CurrentTerm() == term
 }
 
 func (r *replica) term() uint64 {
@@ -180,8 +187,8 @@ func (r *replica) role() contract.Role {
 	return contract.Unknown
 }
 
-// standForElection starts an election at once. It is for the only voter of a cluster, and for a
-// node that has just bootstrapped one. A node that already leads would lose the leadership.
+// standForElection starts an election at once. It is for the only voter of a cluster, for a node that has just
+// bootstrapped one, and for the successor of a lost leader. A node that already leads would lose the leadership.
 func (r *replica) standForElection(ctx context.Context, addr string, timeout time.Duration) {
 	if r.leads() {
 		return
@@ -198,11 +205,4 @@ func (r *replica) reload(change func(*raft.ReloadableConfig)) error {
 	c := instance.ReloadableConfig()
 	change(&c)
 	return instance.ReloadConfig(c)
-}
-
-func (r *replica) setTimers(heartbeat, election time.Duration) error {
-	return r.reload(func(c *raft.ReloadableConfig) {
-		c.HeartbeatTimeout = heartbeat
-		c.ElectionTimeout = election
-	})
 }

@@ -38,6 +38,7 @@ type roster struct {
 	replica  *replica
 	state    StateMachine
 	endpoint *peers.Endpoint
+	clock    *majorityClock
 	log      *slog.Logger
 	// takeoverTimeout is how long a member must be silent before another node may take over its id: see
 	// duplicates.go.
@@ -224,7 +225,7 @@ func (r *roster) call(ctx context.Context, to raft.ServerAddress, route string, 
 }
 
 // progress asks servers for their positions, all at the same time. Those that don't answer in time
-// are left out.
+// are left out. It also notes their clocks.
 func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.ServerID]progressResponse {
 	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
@@ -244,6 +245,7 @@ func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.S
 				return
 			}
 			resp.roundTrip = time.Since(sent)
+			r.clock.report(s.ID, resp.ClockMs)
 			resp.keepsUp = r.replica.keepsUp(resp, commit)
 			mu.Lock()
 			defer mu.Unlock()

@@ -3,6 +3,7 @@ package cluster
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -120,14 +121,68 @@ func (t *timedStore) recent() syncTimes {
 	return times
 }
 
-// keepWaitingForDisk implements raftlog.Options.KeepWaiting. Usually a node with a hung disk exits, so that the other
-// voters go on without it. A node without other voters keeps waiting, because exiting would only stop its reads too. So
-// does a node whose Raft is still starting: it knows no other voters yet, and blocks none.
+// timedVotes measures the writes of the term and the vote.
+type timedVotes struct {
+	raft.StableStore
+	// wrote is told how long each write took.
+	wrote func(time.Duration)
+	// began is when the write in progress began, or nil. Raft makes one write at a time.
+	began atomic.Pointer[time.Time]
+}
+
+func (t *timedVotes) Set(key, value []byte) error {
+	return t.measure(func() error { return t.StableStore.Set(key, value) })
+}
+
+func (t *timedVotes) SetUint64(key []byte, value uint64) error {
+	return t.measure(func() error { return t.StableStore.SetUint64(key, value) })
+}
+
+func (t *timedVotes) measure(write func() error) error {
+	began := time.Now()
+	t.began.Store(&began)
+	err := write()
+	t.began.Store(nil)
+	t.wrote(time.Since(began))
+	return err
+}
+
+// waiting returns how long the write in progress has taken so far, or 0 if there is none.
+func (t *timedVotes) waiting() time.Duration {
+	if began := t.began.Load(); began != nil {
+		return time.Since(*began)
+	}
+	return 0
+}
+
+// keepWaitingForDisk implements raftlog.Options.KeepWaiting. A node with a hung disk exits, so that the other voters go
+// on without it. If they can't, exiting would only stop its reads too: they may be too few, or their disks may stall
+// as well, as on shared storage. A node whose Raft is still starting knows no other voters yet, and blocks none.
 func (g *Group) keepWaitingForDisk(operation string) bool {
-	if len(g.replica.otherVoters()) > 0 || g.fencing.closing.Load() {
+	if g.fencing.closing.Load() || g.othersCanGoOn() {
 		return false
 	}
-	g.log.Warn("the disk does not answer; this node keeps waiting, because a restart wouldn't help: check the disk",
-		"operation", operation)
+	g.log.Warn("the disk does not answer; this node keeps waiting, because the others can't go on without it: "+
+		"check the disk", "operation", operation)
 	return true
+}
+
+// othersCanGoOn asks the other voters, and reports whether those that can write are a majority without this node.
+func (g *Group) othersCanGoOn() bool {
+	others := g.replica.otherVoters()
+	voters := len(others)
+	if g.replica.isVoter() {
+		voters++
+	}
+	// In a stall of all disks, another node's write may have begun some seconds after this one's.
+	stall := g.o.LogWriteLimit / 4
+	well := 0
+	for _, p := range g.roster.progress(g.tasks.ctx, others) {
+		// The newest time is that of the append in progress, or of one that may have ended only a moment ago.
+		stalls := len(p.Syncs) > 0 && p.Syncs[0] >= stall || p.VoteWait >= stall
+		if p.Running && !p.DiskFull && !stalls {
+			well++
+		}
+	}
+	return well > voters/2
 }

@@ -24,10 +24,6 @@ const (
 	maxAppendEntries = 16
 	// neverSnapshot disables the library's own schedule, which counts entries.
 	neverSnapshot = 1 << 62
-	// divergedFactor multiplies the timeouts of a diverged voter, so that others stand for
-	// election first. If it still becomes leader, it sends heartbeats every tenth to fifth of
-	// its own timeout, which must be shorter than the others' timeout.
-	divergedFactor = 4
 )
 
 var errRecovering = errors.New("cluster: a recovery of this node was begun and has not finished: run " +
@@ -154,12 +150,15 @@ func (g *Group) startRaft() error {
 		return contract.ErrShutdown
 	}
 	notices := newNotices(g.o.HeartbeatTimeout, g.o.HeartbeatTimeout/6)
-	transport := newTransport(newStreams(g.endpoint, g.replica.id), transportOptions{
+	streams := newStreams(g.endpoint, g.replica.id)
+	streams.Listener = g.replica.silence.watch(streams.Listener)
+	transport := newTransport(streams, transportOptions{
 		Timeout:             2 * g.o.HeartbeatTimeout,
 		Notices:             notices,
 		Replicated:          processRaftMetrics().replicate.Observe,
 		InstallStallTimeout: installStallTimeout,
 		Sends:               g.replica.sendsTo,
+		Campaigns:           g.replica.campaignsIn,
 		HasRoom: func(id raft.ServerID, addr raft.ServerAddress) bool {
 			return g.roster.hasRoom(g.tasks.ctx, id, addr)
 		},
@@ -194,7 +193,7 @@ func (g *Group) startRaft() error {
 	g.snapshots.delivered = &state.delivered
 	snapshots := guardedSnapshots{SnapshotStore: g.parts.Snapshots, leads: g.replica.leads,
 		diverged: g.check.Diverged, hold: g.snapshots.hold}
-	r, err := raft.NewRaft(g.raftConfig(), state, cache, g.votes, snapshots, inbox)
+	r, err := raft.NewRaft(g.raftConfig(), state, cache, g.voteDisk, snapshots, inbox)
 	if err != nil {
 		return errors.Join(fmt.Errorf("cluster: start raft: %w", err), inbox.Close())
 	}
@@ -207,6 +206,8 @@ func (g *Group) startRaft() error {
 	g.tasks.run(g.snapshots.upkeep)
 	g.tasks.run(g.snapshots.truncateHeld)
 	g.tasks.run(g.diskRole.run)
+	g.tasks.run(g.succession.run)
+	g.tasks.run(g.compareClocks)
 	g.tasks.run(g.proposals.watchTransfer)
 	g.tasks.run(g.proposals.run)
 
@@ -240,16 +241,10 @@ func (g *Group) stopRaft() error {
 func (g *Group) raftConfig() *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = raft.ServerID(g.replica.id)
-	c.HeartbeatTimeout = g.o.HeartbeatTimeout
-	c.ElectionTimeout = g.o.ElectionTimeout
-	if g.check.Diverged() != nil {
-		c.HeartbeatTimeout *= divergedFactor
-		c.ElectionTimeout *= divergedFactor
-	}
-	// A leader without a quorum must step down before the others elect a new one. The lease is shorter than the
-	// heartbeat timeout by notices.maxSilence, because the transport may return a cached response of
-	// that age, which Raft counts as fresh contact.
-	c.LeaderLeaseTimeout = g.o.HeartbeatTimeout * 5 / 6
+	factor := g.timers.factor()
+	c.HeartbeatTimeout = factor * g.o.HeartbeatTimeout
+	c.ElectionTimeout = factor * g.o.ElectionTimeout
+	c.LeaderLeaseTimeout = g.o.leaderLease()
 	c.CommitTimeout = g.o.tuning.commitTimeout
 	c.MaxAppendEntries = maxAppendEntries
 	// snapshots.go takes snapshots, by the bytes of the log.

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/poll"
@@ -103,6 +105,15 @@ func (g *Group) Ready() error {
 	return nil
 }
 
+// Staleness returns how far this node's state may be behind the cluster's: the time since the leader has last confirmed
+// a commit index that is applied here. Until it has, that is the time since this node's start.
+func (g *Group) Staleness() time.Duration {
+	if r := g.reads.freshest(); r != nil {
+		return time.Since(r.sent)
+	}
+	return time.Since(g.started)
+}
+
 // LocalStatus returns this node's status without asking others.
 func (g *Group) LocalStatus() wire.NodeStatus {
 	state, now := g.state, g.host.o.Now()
@@ -138,6 +149,7 @@ func (g *Group) LocalStatus() wire.NodeStatus {
 			s.Errors = append(s.Errors, err.Error())
 		}
 	}
+	s.ClockCorrectionMs = g.clock.correction(now).Milliseconds()
 	s.AppliedIndex, _ = state.Applied()
 	s.StalenessSeconds = max(0, g.reads.staleness())
 	newest, err := newestSnapshot(g.parts.Snapshots)
@@ -206,8 +218,12 @@ func (g *Group) Status(ctx context.Context) (*wire.Status, error) {
 		wg.Go(func() { status.Nodes[i], backups[i] = g.fetchStatus(ctx, m) })
 	}
 	wg.Wait()
-	for i, m := range members { // a wiped node may not know yet that it has lost its vote
+	for i, m := range members {
+		// A wiped node may not know yet that it has lost its vote.
 		status.Nodes[i].Voter, status.Nodes[i].AwaitsVote = m.Voter, !m.Voter && !m.Learner
+		if m.ID == local.ID { // the others have just reported their clocks
+			status.Nodes[i].ClockCorrectionMs = g.clock.correction(g.host.o.Now()).Milliseconds()
+		}
 	}
 	if !member { // joining, or removed
 		status.Nodes = append(status.Nodes, local)
@@ -238,6 +254,7 @@ func (g *Group) fetchStatus(ctx context.Context, m contract.Member) (wire.NodeSt
 		}, backupStatus{}
 	}
 	s.Reachable = true
+	g.clock.report(raft.ServerID(m.ID), s.ClockMs)
 	g.snapshots.hold.NoteArchive(s.Backups.Archive)
 	return s.NodeStatus, s.Backups
 }
@@ -286,6 +303,9 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		Level:     level,
 		Syncs:     g.disk.recent(),
 		Readers:   g.LogHold().Positions(),
+		VoteWait:  g.voteDisk.waiting(),
+		Candidacy: g.replica.silence.lossIn(g.replica.term()),
+		ClockMs:   g.host.o.Now().UnixMilli(),
 	}, nil
 }
 
@@ -347,12 +367,7 @@ func (c stateCheck) StandBack(ctx context.Context) {
 	if !g.replica.running() || g.fencing.replaced() != nil {
 		return
 	}
-	heartbeat, election := divergedFactor*g.o.HeartbeatTimeout, divergedFactor*g.o.ElectionTimeout
-	if g.replica.raft.Load().ReloadableConfig().HeartbeatTimeout < heartbeat {
-		if err := g.replica.setTimers(heartbeat, election); err != nil {
-			g.log.Warn("the election timeout of a diverged node could not be raised", "error", err)
-		}
-	}
+	g.timers.update()
 	g.leadership.transferLeadership(ctx)
 }
 

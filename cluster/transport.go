@@ -39,6 +39,8 @@ type transportOptions struct {
 	InstallStallTimeout time.Duration
 	// Sends reports whether this node leads and sends entries to that node at that address.
 	Sends func(raft.ServerID, raft.ServerAddress) bool
+	// Campaigns reports whether this node is a candidate in that term.
+	Campaigns func(term uint64) bool
 	// HasRoom asks a node whose disk was full whether it accepts entries again.
 	HasRoom func(raft.ServerID, raft.ServerAddress) bool
 	// Restoring asks a node whether it is restoring a snapshot.
@@ -172,11 +174,19 @@ func (t *transport) resize(id raft.ServerID, a *raft.AppendEntriesRequest) {
 	}
 }
 
-// RequestVote asks for a vote.
+// RequestVote asks for a vote. A voter with a slow disk may need longer than the timeout to store its vote, so the
+// request is repeated for as long as the election lasts. The voter answers a repeated request as it did the first.
 func (t *transport) RequestVote(
 	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
 ) error {
-	return t.recordContact(id, func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	for {
+		start := time.Now()
+		err := t.recordContact(id, func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+		timedOut := err != nil && time.Since(start) >= t.o.Timeout
+		if !timedOut || t.ctx.Err() != nil || !t.o.Campaigns(args.Term) {
+			return err
+		}
+	}
 }
 
 // RequestPreVote asks whether there would be a vote.

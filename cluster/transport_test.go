@@ -32,6 +32,7 @@ func testTransport() transportOptions {
 	return transportOptions{
 		Timeout:    time.Second,
 		Sends:      func(raft.ServerID, raft.ServerAddress) bool { return false },
+		Campaigns:  func(uint64) bool { return false },
 		HasRoom:    func(raft.ServerID, raft.ServerAddress) bool { return true },
 		Restoring:  func(context.Context, raft.ServerID, raft.ServerAddress) bool { return false },
 		OutOfSpace: func() bool { return false },

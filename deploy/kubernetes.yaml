@@ -130,7 +130,7 @@ spec:
             failureThreshold: 6
           # A node is ready only once it votes, so that the next one may then be stopped.
           readinessProbe:
-            httpGet: {path: /readyz, port: http, scheme: HTTPS}
+            httpGet: {path: "/readyz?consistency=bounded&max_staleness=10s", port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
           resources:

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	"math"
+	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
@@ -30,12 +31,13 @@ type fullBackend struct {
 	tokenRefresher
 	formatLeveler
 	levelChecker
+	stalenessSource
 }
 
 func completeBackend(b Backend) fullBackend {
 	d := nodeDefaults{b}
 	return fullBackend{b, optional[defaultQuotaSource](b, d), optional[tokenRefresher](b, d),
-		optional[formatLeveler](b, d), optional[levelChecker](b, d)}
+		optional[formatLeveler](b, d), optional[levelChecker](b, d), optional[stalenessSource](b, d)}
 }
 
 // defaultQuotaSource is a Backend that knows the quota of the collections that owners create. The result is nil if
@@ -52,6 +54,9 @@ type formatLeveler interface{ FormatLevel() uint32 }
 type levelChecker interface {
 	RequireLevel(ctx context.Context, level uint32) error
 }
+
+// stalenessSource is a Backend that knows how far its state may be behind the cluster's.
+type stalenessSource interface{ Staleness() time.Duration }
 
 // fullAdmin is an Admin with all optional methods.
 type fullAdmin struct {
@@ -75,6 +80,7 @@ func (nodeDefaults) DefaultQuota() *command.Quota               { return nil }
 func (nodeDefaults) RefreshTokens(context.Context) error        { return nil }
 func (nodeDefaults) FormatLevel() uint32                        { return math.MaxUint32 }
 func (nodeDefaults) RequireLevel(context.Context, uint32) error { return nil }
+func (nodeDefaults) Staleness() time.Duration                   { return 0 }
 func (nodeDefaults) Scheduled() string                          { return "" }
 
 func (d nodeDefaults) Report(context.Context, string, string) (*wire.Report, error) {

@@ -79,6 +79,10 @@ func (x *exchange) fail(err error) {
 	switch e.Code {
 	case wire.CodeBodyTooLarge:
 		x.endConnection()
+	case wire.CodeNoLeader, wire.CodeNotReady, wire.CodeBehind, wire.CodeTooStale:
+		// A load balancer routes only new connections. Overload isn't among these codes, because new connections would
+		// add to it.
+		transport.SendElsewhere(x.g.Writer)
 	case wire.CodeUnauthorized:
 		h.Set("WWW-Authenticate", "Bearer")
 	}
@@ -168,6 +172,22 @@ func (c *call) setHeaders() {
 	}
 	h.Set(wire.HeaderIndex, strconv.FormatUint(c.index, 10))
 	h.Set(wire.HeaderTerm, strconv.FormatUint(c.term, 10))
+	if c.staysAtStaleNode() {
+		transport.SendElsewhere(c.g.Writer)
+	}
+}
+
+// staleAfter is how far behind a node must be before it closes connections. The health checks of the Kubernetes
+// manifests and of the manual have the same bound.
+const staleAfter = 10 * time.Second
+
+// staysAtStaleNode reports whether a kept connection ties the client to a node that is cut off or far behind. Its reads
+// succeed with old data, so nothing else would make it move. A client that comes back to this node keeps its new
+// connection for staleAfter. One that asks for local reads accepts old data, and may have no other node to go to.
+func (c *call) staysAtStaleNode() bool {
+	return c.s.backend.Staleness() > staleAfter &&
+		transport.ConnectionAge(c.g.Request) > staleAfter &&
+		c.params.Get(wire.ParamConsistency) != string(contract.Local)
 }
 
 // finish recovers from a panic, and logs and counts the request.

@@ -175,6 +175,14 @@ func Outcome(err error) string {
 	return OutcomeUnknown
 }
 
+// NeedsNextLeader reports whether a write was refused only because the leadership is changing: there is no leader, or
+// the leader is stopping, handing over, or not ready yet. Such a write was not applied.
+func NeedsNextLeader(err error) bool {
+	_, notLeader := errors.AsType[*NotLeaderError](err)
+	changing := notLeader || errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotReady)
+	return changing && Outcome(err) == OutcomeNotApplied
+}
+
 // The outcomes of a failed write, as in the API.
 const (
 	OutcomeNotApplied = "not_applied"

@@ -117,10 +117,11 @@ type watchdog struct {
 	step      time.Duration
 	guard     *guard
 	operation string
+	// Only tick uses ticks, and each call starts the timer for the next.
+	ticks int
 
 	mu    sync.Mutex // guards what follows
 	timer *time.Timer
-	ticks int
 	done  bool
 }
 
@@ -133,19 +134,18 @@ func startWatchdog(g *guard, operation string) *watchdog {
 }
 
 func (w *watchdog) tick() {
+	ticks := w.ticks + 1
+	// Ask without the lock. keepWaiting may call other nodes, and a write that ends meanwhile must still count.
+	if w.guard.outOfSpace() || ticks == watchdogTicks && w.guard.keepWaiting(w.operation) {
+		ticks = 0
+	}
 	w.mu.Lock()
 	if w.done {
 		w.mu.Unlock()
 		return
 	}
-	w.ticks++
-	if w.guard.outOfSpace() {
-		w.ticks = 0
-	}
-	if w.ticks == watchdogTicks && w.guard.keepWaiting(w.operation) {
-		w.ticks = 0
-	}
-	if w.ticks < watchdogTicks {
+	w.ticks = ticks
+	if ticks < watchdogTicks {
 		w.timer.Reset(w.step)
 		w.mu.Unlock()
 		return

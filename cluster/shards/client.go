@@ -126,10 +126,9 @@ func (cl *shardClient) onPropose(ctx context.Context, body []byte) ([]byte, erro
 	for i := range list {
 		r := &list[i]
 		// A command is settled if this node has proposed it, or if it could not be decoded. Forward the others, and
-		// those that were refused because this node has just lost the leadership.
+		// those that this leader has refused because the leadership is changing. They then wait for the next leader.
 		settled := leads || r.Err != nil
-		_, lostLeadership := errors.AsType[*contract.NotLeaderError](r.Err)
-		if settled && !lostLeadership {
+		if settled && (!leads || !contract.NeedsNextLeader(r.Err)) {
 			continue
 		}
 		wait.Go(func() {

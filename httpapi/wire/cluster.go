@@ -115,11 +115,14 @@ type NodeStatus struct {
 	DiskLowBytes  uint64 `json:"disk_low_bytes,omitempty"`
 	// Refusing says why the node refuses writes now: queue_full, apply_lag, disk_low,
 	// memory_low or storage_stalled.
-	Refusing []string      `json:"refusing,omitempty"`
-	ClockMs  int64         `json:"clock_ms,omitempty"`
-	State    StateStatus   `json:"state"`
-	Storage  StorageStatus `json:"storage"`
-	Errors   []string      `json:"errors"`
+	Refusing []string `json:"refusing,omitempty"`
+	ClockMs  int64    `json:"clock_ms,omitempty"`
+	// ClockCorrectionMs is what the node adds to its clock when it dates writes and backups. It is 0 unless the clock
+	// is more than a minute from the majority's.
+	ClockCorrectionMs int64         `json:"clock_correction_ms,omitempty"`
+	State             StateStatus   `json:"state"`
+	Storage           StorageStatus `json:"storage"`
+	Errors            []string      `json:"errors"`
 	// StaleCatalog means that the node can't reach the shard default, so that it knows of no changes of the tokens and
 	// the shards.
 	StaleCatalog bool `json:"stale_catalog,omitempty"`

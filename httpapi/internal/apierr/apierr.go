@@ -74,7 +74,7 @@ var sentinels = []struct {
 	detail string
 }{
 	{contract.ErrNoLeader, wire.CodeNoLeader,
-		"no leader is known or reachable now; an election takes a few seconds. Reads with consistency=local still work"},
+		"no leader is known or reachable now; ask another node, or try again. Reads with consistency=local still work"},
 	{contract.ErrRemoved, wire.CodeNotReady,
 		"this node was removed from the cluster; ask another node (consistency=local reads what is left here). " +
 			"To add it again, its operator must empty its data directory and restart it"},

@@ -136,9 +136,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// connContext marks the connections that were opened when only reserved ones were left.
+// connContext dates a connection, and marks it if it was opened when only reserved ones were left.
 func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context {
-	ctx = withCoalescing(ctx, conn)
+	ctx = context.WithValue(withCoalescing(ctx, conn), openedKey{}, time.Now())
 	if s.conns.Load() >= int64(s.opts.MaxConnections-s.opts.ReservedConnections) {
 		return context.WithValue(ctx, reservedKey{}, true)
 	}
@@ -224,4 +224,18 @@ func EndConnection(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor < 2 {
 		w.Header().Set("Connection", "close")
 	}
+}
+
+// SendElsewhere closes the connection after the response, so that the client's next request passes a load balancer
+// anew. In HTTP/2, net/http turns the header into a GOAWAY, and the connection's other requests still finish.
+func SendElsewhere(w http.ResponseWriter) { w.Header().Set("Connection", "close") }
+
+type openedKey struct{}
+
+// ConnectionAge returns for how long the connection of a request has been open, or 0 if it didn't come from a Server.
+func ConnectionAge(r *http.Request) time.Duration {
+	if opened, ok := r.Context().Value(openedKey{}).(time.Time); ok {
+		return time.Since(opened)
+	}
+	return 0
 }

@@ -59,7 +59,7 @@ type Options struct {
 	// DiskReserveBytes of them free.
 	DiskFree         func() (free, total uint64, err error)
 	DiskReserveBytes uint64
-	// Now is this node's wall clock.
+	// Now is this node's wall clock, as Group.Now corrects it. So a jump of that clock during a task prunes nothing.
 	Now        func() time.Time
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -74,7 +74,7 @@ type Runner struct {
 	snapshots *snapshot.Store
 	group     *cluster.Group
 	shards    *shards.Shards
-	clock     func() time.Time // this node's wall clock
+	clock     func() time.Time // Options.Now
 	log       *slog.Logger
 	schedule  *Schedule // nil: there is none
 	// creating has an element while this node backs up its shard, which a task and a job may both want to do.
@@ -373,13 +373,14 @@ const clockNoise = 2 * time.Second
 
 // clockOffsets returns how far a node's clock is behind the cluster's clock, and how far the leader's clock is ahead of
 // it. The cluster's clock is the median of the members' clocks; with an even number of members, the lower median.
+// Each clock counts with the correction by which its node dates writes and backups.
 func clockOffsets(status *wire.Status, node string) (behind, leaderAhead time.Duration) {
 	var all []int64
 	clockOf := map[string]int64{} // by node id; a node that hasn't reported its clock is missing
 	for _, n := range status.Nodes {
 		if n.ClockMs != 0 {
-			all = append(all, n.ClockMs)
-			clockOf[n.ID] = n.ClockMs
+			clockOf[n.ID] = n.ClockMs + n.ClockCorrectionMs
+			all = append(all, clockOf[n.ID])
 		}
 	}
 	if len(all) == 0 {

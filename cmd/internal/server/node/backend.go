@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -80,6 +81,7 @@ func (b *backend) Limits() []*command.RateLimit          { return b.shards.Limit
 func (b *backend) Tokens() []*command.Token              { return b.shards.Tokens() }
 func (b *backend) Leader() contract.LeaderInfo           { return b.group.Leader() }
 func (b *backend) Diverged() error                       { return b.group.Diverged() }
+func (b *backend) Staleness() time.Duration              { return b.group.Staleness() }
 func (b *backend) NodeID() string                        { return b.group.NodeID() }
 func (b *backend) AppliedPosition() (index, term uint64) { return b.fsm.Applied() }
 func (b *backend) Loading() int                          { return b.fsm.Loading() }

@@ -124,7 +124,7 @@ func (s *server) backupOptions() backups.Options {
 		Schedule:         s.config.Backup,
 		DiskFree:         s.dir.Free,
 		DiskReserveBytes: uint64(s.config.DiskLowBytes),
-		Now:              s.now,
+		Now:              s.group.Now,
 		Logger:           s.log,
 		Registerer:       registerer,
 	}

@@ -48,9 +48,13 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// shutdownTimeout is how long requests in progress and the leadership
-// transfer may take. It is half of what Kubernetes waits before it kills.
-const shutdownTimeout = 15 * time.Second
+// A stop has two deadlines. Together they are less than the 30 s that Kubernetes waits by default before it kills.
+const (
+	// requestsTimeout is how long the requests in progress may still take.
+	requestsTimeout = 15 * time.Second
+	// handOverTimeout is for the transfer of the leadership. A slow request can't use it up.
+	handOverTimeout = 10 * time.Second
+)
 
 // server is one running node. Its parts are in the order in which they start; nil
 // means not started.
@@ -217,7 +221,7 @@ func (s *server) wait(ctx context.Context, hangups <-chan os.Signal) error {
 
 // stop closes everything from the top down, the reverse of start.
 func (s *server) stop() error {
-	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), requestsTimeout)
 	defer cancel()
 	defer s.exitIfOutOfSpace()()
 	var errs []error
@@ -253,6 +257,8 @@ func (s *server) stop() error {
 	// Transfer the leadership, so that the others need no election. Then stop Raft:
 	// nothing is applied any more.
 	if s.group != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), handOverTimeout)
+		defer cancel()
 		errs = append(errs, s.group.Close(ctx))
 	}
 	if s.host != nil {

@@ -1,0 +1,151 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+)
+
+// clockTolerance is how far a node's clock may be from the majority's before it is corrected.
+const clockTolerance = time.Minute
+
+// majorityClock dates this node's commands, and tells it what has expired. It is the node's own wall clock, unless that
+// is far from the latest time that a majority of the voters' clocks have reached. So the wrong clocks of a minority
+// delete nothing early (invariant G10).
+//
+// A voter's report is carried forward by this node's monotonic clock. That way a jump of this node's wall clock is
+// corrected from the first moment, without an RPC, and a voter that has died still counts.
+type majorityClock struct {
+	wall    func() time.Time
+	replica *replica
+	log     *slog.Logger
+	origin  time.Time // for monotonic readings
+
+	// bounds is nil while too few voters have reported their clocks, and for a sole voter.
+	bounds atomic.Pointer[clockBounds]
+	// gaveUp is set once this node has asked the voters as their leader. From then on it doesn't wait for reports.
+	gaveUp atomic.Bool
+	// corrected says what the log was last told.
+	corrected atomic.Bool
+
+	mu sync.Mutex // guards atOrigin
+	// atOrigin has what the other voters' clocks showed at origin, in Unix milliseconds.
+	atOrigin map[raft.ServerID]int64
+}
+
+// clockBounds are the earliest and the latest majority time that this node's own clock can bring about, as of origin.
+type clockBounds struct{ earliestMs, latestMs int64 }
+
+func newMajorityClock(wall func() time.Time, r *replica, log *slog.Logger) *majorityClock {
+	return &majorityClock{wall: wall, replica: r, log: log, origin: time.Now(), atOrigin: map[raft.ServerID]int64{}}
+}
+
+// now returns the corrected time.
+func (c *majorityClock) now() time.Time {
+	own := c.wall()
+	correction := c.correction(own)
+	if correction == 0 {
+		return own
+	}
+	return own.Round(0).Add(correction) // Round strips the monotonic reading, which needs no correction
+}
+
+// correction returns what must be added to a reading of this node's wall clock. It logs when that begins and ends.
+func (c *majorityClock) correction(own time.Time) time.Duration {
+	var correction time.Duration
+	if b := c.bounds.Load(); b != nil {
+		ownMs := own.UnixMilli() - time.Since(c.origin).Milliseconds()
+		majorityMs := min(max(ownMs, b.earliestMs), b.latestMs)
+		correction = time.UnixMilli(majorityMs).Sub(time.UnixMilli(ownMs))
+	}
+	wrong := correction.Abs() > clockTolerance
+	changed := c.corrected.CompareAndSwap(!wrong, wrong)
+	switch {
+	case changed && wrong:
+		c.log.Warn("the clock of this node is far from the other voters'; it dates writes and deletes expired data by "+
+			"theirs: check the time on all machines", "ahead", (-correction).Round(time.Second).String())
+	case changed:
+		c.log.Info("the clock of this node agrees with the majority's again")
+	}
+	if !wrong {
+		return 0
+	}
+	return correction
+}
+
+// report notes what another node's clock has just shown. ms is 0 if the node's release doesn't say.
+func (c *majorityClock) report(id raft.ServerID, ms int64) {
+	if ms == 0 {
+		return
+	}
+	c.mu.Lock()
+	c.atOrigin[id] = ms - time.Since(c.origin).Milliseconds()
+	c.mu.Unlock()
+	c.updateBounds()
+}
+
+// updateBounds derives the bounds from the reports of the current voters.
+func (c *majorityClock) updateBounds() {
+	others := c.replica.otherVoters()
+	votes := c.replica.isVoter()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var reports []int64
+	for _, s := range others {
+		if ms, reported := c.atOrigin[s.ID]; reported {
+			reports = append(reports, ms)
+		}
+	}
+	c.bounds.Store(boundsOf(reports, len(others), votes))
+}
+
+// boundsOf returns the bounds that follow from the reports of some of the other voters, or nil if these don't make a
+// majority. votes says whether this node's own clock counts.
+func boundsOf(reports []int64, others int, votes bool) *clockBounds {
+	majority := others/2 + 1
+	needed := majority // reports, besides this node's own clock
+	if votes {
+		majority = (others+1)/2 + 1
+		needed = majority - 1
+	}
+	if needed == 0 || len(reports) < needed {
+		return nil
+	}
+	slices.Sort(reports)
+	slices.Reverse(reports)
+	b := &clockBounds{earliestMs: math.MinInt64, latestMs: reports[needed-1]}
+	if len(reports) >= majority { // the others have reached this time even without this node
+		b.earliestMs = reports[majority-1]
+	}
+	return b
+}
+
+// mayDate reports whether this node may date commands. A node that has just started must compare its clock first,
+// because that is when clocks are most often wrong.
+func (c *majorityClock) mayDate() bool { return c.bounds.Load() != nil || c.gaveUp.Load() }
+
+// compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups, and for
+// the moment at which it is elected. A leader gets further reports from diskRole's questions.
+func (g *Group) compareClocks(ctx context.Context) {
+	for {
+		g.roster.progress(ctx, g.replica.otherVoters())
+		g.clock.updateBounds() // the voters may have changed
+		g.clock.now()          // logs a wrong clock
+		if !contract.Pause(ctx, g.o.TickInterval) {
+			return
+		}
+		g.replica.waitIfAlone(ctx)
+	}
+}
+
+// Now returns the time by this node's clock. If that is more than a minute from the latest time that a majority of the
+// voters' clocks have reached, it returns the majority's time. Use it to decide what is old enough to be deleted.
+func (g *Group) Now() time.Time { return g.clock.now() }

@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/admission"
+)
+
+// successionPoll is how often a follower that has lost its leader asks the other voters.
+const successionPoll = 25 * time.Millisecond
+
+// succession starts an election as soon as a majority of the voters has lost the leader. The library takes about twice
+// as long as the leader's lease, even if the leader's process is gone: each follower checks its timer only every one
+// to two heartbeat timeouts, and refuses its vote until then.
+//
+// The technique is a pre-vote of our own, followed by the last step of a leadership transfer. It changes only when an
+// election starts, so a mistake here costs an election and never an entry. A node stands at most once in a term. If
+// that election fails, the library's timers take over.
+type succession struct {
+	o       Options
+	log     *slog.Logger
+	replica *replica
+	roster  *roster
+	fencing *fencingState
+	gate    *admission.Gate
+	disk    *timedStore
+
+	// stoodIn is the last term whose leader this node has tried to succeed. Only run uses it.
+	stoodIn uint64
+}
+
+// candidacy is what a follower that has lost its leader tells the other voters.
+type candidacy struct {
+	// Term is that of the lost leader.
+	Term uint64 `json:"term"`
+	// LastTerm and LastIndex are the position of the follower's last entry.
+	LastTerm  uint64 `json:"last_term"`
+	LastIndex uint64 `json:"last_index"`
+	// Handicap is 0 for a follower that could take writes at once, and higher for one that would make a worse leader.
+	Handicap int `json:"handicap,omitempty"`
+}
+
+// The handicaps of a candidacy.
+const (
+	handicapBacklog = iota + 1 // it has much of its log still to apply
+	handicapDiskLow
+	handicapFenced // it must not lead
+)
+
+// compare is positive if c's node should stand rather than other's. The log comes first, as in Raft's rule for votes,
+// because a voter refuses a candidate whose log is behind its own.
+func (c *candidacy) compare(other *candidacy) int {
+	return cmp.Or(
+		cmp.Compare(c.LastTerm, other.LastTerm),
+		cmp.Compare(c.LastIndex, other.LastIndex),
+		cmp.Compare(other.Handicap, c.Handicap),
+	)
+}
+
+// run watches the leader until the context ends. While the leader is well, it wakes about once in a lease.
+func (s *succession) run(ctx context.Context) {
+	for {
+		s.replica.waitIfAlone(ctx)
+		pause := s.look(ctx)
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.replica.silence.streamClosed:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// look checks whether this node has lost its leader, and stands for election if it is the successor. It returns the
+// time until the next check.
+func (s *succession) look(ctx context.Context) (pause time.Duration) {
+	lease := s.o.leaderLease()
+	term := s.replica.term()
+	leader, at := s.replica.otherLeader()
+	if leader == "" || term == s.stoodIn || !s.replica.isVoter() {
+		return lease
+	}
+	silence := s.replica.silence.read()
+	// A leader that hasn't reached a majority for its lease steps down anyway. One whose port refuses connections has
+	// no process any more, so there is nothing to wait for.
+	if left := lease - silence.length; left > 0 && s.replica.silence.lossIn(term) == nil {
+		if !silence.hungUp {
+			return left
+		}
+		if !s.refusesConnections(ctx, at, left) {
+			return successionPoll
+		}
+	}
+	if s.disk.waiting() > 0 { // the leader's last entries are still being stored, so the log's end isn't known yet
+		return successionPoll
+	}
+	own := s.ownCandidacy(term)
+	if !s.replica.silence.noteLoss(silence, own) || !s.isSuccessor(ctx, leader, own) {
+		return successionPoll
+	}
+	// Asking took time. Check again, because the library obeys TimeoutNow in any term, even as the leader.
+	stillLost := s.replica.silence.lossIn(term) != nil && s.replica.term() == term
+	if stillLost && s.replica.raft.Load().State() == raft.Follower {
+		s.stoodIn = term
+		s.log.Warn("a majority has lost the leader: this node stands for election", "leader", leader, "term", term)
+		s.replica.standForElection(ctx, s.roster.self.RaftAddr, s.o.ElectionTimeout)
+	}
+	return successionPoll
+}
+
+// refusesConnections reports whether nothing listens at the leader's port. If the leader answers there, it hasn't hung
+// up for good, and isn't tried again. Any other failure proves nothing.
+func (s *succession) refusesConnections(ctx context.Context, leader raft.ServerAddress, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// Forget the hang-up before the attempt, so that another one during the attempt counts.
+	s.replica.silence.setHungUp(false)
+	id, addr := splitAddress(leader)
+	err := s.roster.endpoint.Ping(ctx, addr, id)
+	if err != nil {
+		s.replica.silence.setHungUp(true)
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
+}
+
+// ownCandidacy returns this node's candidacy for a term. It stays the same while the log does, so that all voters
+// compare the same values, and only one of them stands.
+func (s *succession) ownCandidacy(term uint64) *candidacy {
+	last := s.replica.raft.Load().LastIndex()
+	if known := s.replica.silence.lossIn(term); known != nil && known.LastIndex == last {
+		return known
+	}
+	own := &candidacy{Term: term, LastIndex: last}
+	applied, appliedTerm := s.replica.state.Applied()
+	entry := new(raft.Log)
+	if err := s.replica.entries.GetLog(last, entry); err == nil {
+		own.LastTerm = entry.Term
+	} else { // a snapshot has replaced the whole log
+		own.LastTerm = appliedTerm
+	}
+	switch {
+	case s.fencing.checkMember() != nil:
+		own.Handicap = handicapFenced
+	case !s.gate.MayLead():
+		own.Handicap = handicapDiskLow
+	case s.replica.entries.BytesSince(applied) > promoteGap:
+		own.Handicap = handicapBacklog
+	}
+	return own
+}
+
+// isSuccessor asks the voters, and reports whether a majority has lost the leader and this node is the best of them.
+// The lowest id breaks a tie.
+func (s *succession) isSuccessor(ctx context.Context, leader string, own *candidacy) bool {
+	if own.Handicap == handicapFenced {
+		return false
+	}
+	others := s.replica.otherVoters()
+	voters := len(others) + 1
+	others = slices.DeleteFunc(others, func(server raft.Server) bool { return string(server.ID) == leader })
+	lost := 1
+	for id, p := range s.roster.progress(ctx, others) {
+		if p.Candidacy == nil || p.Candidacy.Term != own.Term {
+			continue
+		}
+		lost++
+		if cmp.Or(p.Candidacy.compare(own), cmp.Compare(s.replica.id, string(id))) > 0 {
+			return false
+		}
+	}
+	return lost > voters/2
+}
