@@ -334,3 +334,18 @@ func TestAnIdleNodePollsAlthoughTheHeartbeatTimeoutIsLong(t *testing.T) {
 	before := rounds()
 	waitFor(t, "two more rounds", func() bool { return rounds() >= before+2 }) // the first may come at the fast rate
 }
+
+// A load balancer's health check is a bounded read, and must not keep an idle node busy.
+func TestALooseBoundNeedsNoQuickPolls(t *testing.T) {
+	c := newTestCluster(t)
+	c.start("n1", 1)
+	n := c.leader()
+	n.mustRead(t, contract.Consistency{Level: contract.Bounded, MaxStaleness: 10 * time.Second})
+	if n.reads.boundedAt.Load() != nil {
+		t.Error("the node polls quickly for a bound of 10 s")
+	}
+	n.mustRead(t, contract.Consistency{Level: contract.Bounded, MaxStaleness: 5 * time.Second})
+	if n.reads.boundedAt.Load() == nil {
+		t.Error("the node polls slowly for a bound of 5 s")
+	}
+}

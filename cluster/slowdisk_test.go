@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strconv"
 	"testing"
@@ -136,4 +137,58 @@ func TestTheOnlyVoterWaitsForItsDisk(t *testing.T) {
 	waitFor(t, "the status shows the wait", func() bool { return n.LocalStatus().SyncSeconds > 10*limit.Seconds() })
 	held.set(false)
 	must(t, <-outcome)
+}
+
+// hangingDisks starts three nodes whose syncs the test can hold. exits gets the ids of those that call Fatal.
+func hangingDisks(t *testing.T, waits *logSearch) (c *testCluster, held map[string]*fullDisk, exits chan string) {
+	t.Helper()
+	c = newTestCluster(t)
+	held = map[string]*fullDisk{"n1": newFullDisk(), "n2": newFullDisk(), "n3": newFullDisk()}
+	exits = make(chan string, len(held))
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.LogWriteLimit = 2 * time.Second
+		o.Logger = slog.New(slog.NewTextHandler(waits, nil))
+		o.Fatal = func(error) { exits <- id }
+	}
+	c.parts = func(id string, p *Parts) { p.Log = slowSync{p.Log, held[id]} }
+	c.three()
+	t.Cleanup(func() {
+		for _, disk := range held {
+			disk.set(false)
+		}
+	})
+	return c, held, exits
+}
+
+//test:timed
+func TestNoNodeExitsWhileAllDisksStall(t *testing.T) {
+	waits := &logSearch{text: "this node keeps waiting"}
+	c, held, exits := hangingDisks(t, waits)
+	leader := c.leader()
+	for _, disk := range held {
+		disk.set(true)
+	}
+	go func() { _, _ = leader.Propose(t.Context(), put("d", "x")) }()
+	for _, n := range c.running() {
+		waitFor(t, n.id+" is well past its limit", func() bool { return n.disk.waiting() > 3*n.o.LogWriteLimit/2 })
+		must(t, n.readAt(t.Context(), contract.Local))
+	}
+	for _, disk := range held {
+		disk.set(false)
+	}
+	c.write("after", "x")
+	if len(exits) > 0 || !waits.found.Load() {
+		t.Errorf("%d nodes have exited; the wait is logged: %v", len(exits), waits.found.Load())
+	}
+}
+
+func TestANodeExitsForItsDiskOnlyIfTheOthersCanGoOn(t *testing.T) {
+	c, _, _ := hangingDisks(t, &logSearch{})
+	ill := c.follower()
+	waitFor(t, "both others are well", ill.othersCanGoOn)
+	c.stop(c.others(ill.id)[0])
+	if !ill.keepWaitingForDisk("sync") {
+		t.Error("it exits, although only one other voter of three is left")
+	}
 }

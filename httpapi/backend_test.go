@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,6 +36,8 @@ type backend struct {
 	level uint32
 	// onRequireLevel supplies the result of RequireLevel. If it is nil, all shards have the newest format level.
 	onRequireLevel func() error
+	// staleness is a time.Duration.
+	staleness atomic.Int64
 
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error

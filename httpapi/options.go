@@ -112,6 +112,9 @@ type settings struct {
 	MaxConsumers int
 	// QueueWait is how long a request waits for a free permit of its class.
 	QueueWait time.Duration
+	// StaleAfter is how far behind a node must be before it closes connections: see staysAtStaleNode. The health checks
+	// of the Kubernetes manifests and of the manual have the same bound.
+	StaleAfter time.Duration
 
 	// DefaultTimeout is the deadline of a request that names none, MaxTimeout the longest one.
 	DefaultTimeout time.Duration
@@ -164,6 +167,7 @@ func newSettings(o Options) settings {
 		AdminConcurrency:    32,
 		MaxConsumers:        connections / 2,
 		QueueWait:           250 * time.Millisecond,
+		StaleAfter:          10 * time.Second,
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,
 		EmbedTimeout:        9 * time.Minute,

@@ -177,16 +177,12 @@ func (c *call) setHeaders() {
 	}
 }
 
-// staleAfter is how far behind a node must be before it closes connections. The health checks of the Kubernetes
-// manifests and of the manual have the same bound.
-const staleAfter = 10 * time.Second
-
 // staysAtStaleNode reports whether a kept connection ties the client to a node that is cut off or far behind. Its reads
 // succeed with old data, so nothing else would make it move. A client that comes back to this node keeps its new
-// connection for staleAfter. One that asks for local reads accepts old data, and may have no other node to go to.
+// connection for StaleAfter. One that asks for local reads accepts old data, and may have no other node to go to.
 func (c *call) staysAtStaleNode() bool {
-	return c.s.backend.Staleness() > staleAfter &&
-		transport.ConnectionAge(c.g.Request) > staleAfter &&
+	return c.s.backend.Staleness() > c.s.opts.StaleAfter &&
+		transport.ConnectionAge(c.g.Request) > c.s.opts.StaleAfter &&
 		c.params.Get(wire.ParamConsistency) != string(contract.Local)
 }
 

@@ -61,3 +61,28 @@ func TestAFailedSyncIsFatalAlsoForANodeThatWaits(t *testing.T) {
 		t.Errorf("Fatal got %v", fatal)
 	}
 }
+
+// All disks return at once after a common stall. A node that is just asking the others then finds them well.
+func TestAWriteThatEndsWhileTheOthersAreAskedCounts(t *testing.T) {
+	asking, ended := make(chan struct{}), make(chan struct{})
+	g := newGuard("log", Options{
+		WriteLimit: time.Millisecond,
+		Fatal:      func(err error) { t.Error(err) },
+		KeepWaiting: func(string) bool {
+			close(asking)
+			select {
+			case <-ended:
+			case <-time.After(10 * time.Second):
+			}
+			return false
+		},
+	})
+	err := g.do("sync", func() error {
+		<-asking
+		return nil
+	})
+	close(ended)
+	if err != nil {
+		t.Error(err)
+	}
+}

@@ -128,3 +128,16 @@ func TestARepairRunsBesideTheSchedulesOwnPrune(t *testing.T) {
 		b.wait.Wait()
 	})
 }
+
+// A node corrects a clock that is far off before it dates entries or backups, so that clock needs no second correction.
+func TestClocksCountWithTheirCorrection(t *testing.T) {
+	const now, day = 1_800_000_000_000, 24 * 3600 * 1000
+	status := &wire.Status{Leader: "n1", Nodes: []wire.NodeStatus{
+		{ID: "n1", ClockMs: now + 40*day, ClockCorrectionMs: -40 * day},
+		{ID: "n2", ClockMs: now},
+		{ID: "n3", ClockMs: now},
+	}}
+	if behind, leaderAhead := clockOffsets(status, "n1"); behind != 0 || leaderAhead != 0 {
+		t.Errorf("the node is %v behind, and the leader %v ahead", behind, leaderAhead)
+	}
+}

@@ -1,0 +1,136 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"math"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+const fortyDays = 40 * 24 * time.Hour
+
+func TestTheMajoritysTime(t *testing.T) {
+	const none = math.MinInt64
+	for name, row := range map[string]struct {
+		reports []int64
+		others  int
+		votes   bool
+		want    *clockBounds
+	}{
+		"a sole voter":                  {nil, 0, true, nil},
+		"no reports, as in an upgrade":  {nil, 2, true, nil},
+		"three voters: the median":      {[]int64{10, 30}, 2, true, &clockBounds{10, 30}},
+		"two of three: the earlier one": {[]int64{10}, 2, true, &clockBounds{none, 10}},
+		"two of five are too few":       {[]int64{10}, 4, true, nil},
+		"five voters: the median":       {[]int64{40, 10, 30, 20}, 4, true, &clockBounds{20, 30}},
+		"four voters: three must agree": {[]int64{10, 30, 20}, 3, true, &clockBounds{10, 20}},
+		"a learner's clock has no say":  {[]int64{10, 30, 20}, 3, false, &clockBounds{20, 20}},
+	} {
+		got := boundsOf(row.reports, row.others, row.votes)
+		if (got == nil) != (row.want == nil) || got != nil && *got != *row.want {
+			t.Errorf("%s: %+v, want %+v", name, got, row.want)
+		}
+	}
+}
+
+// clockedCluster has nodes whose clocks the test sets. It notes the latest time for which a leader has looked for
+// expired documents.
+type clockedCluster struct {
+	*testCluster
+	offsets   map[string]*atomic.Int64
+	expiredBy atomic.Int64
+	warning   *logSearch
+}
+
+func newClockedCluster(t *testing.T) *clockedCluster {
+	c := &clockedCluster{
+		testCluster: newTestCluster(t),
+		offsets:     map[string]*atomic.Int64{"n1": {}, "n2": {}, "n3": {}},
+		warning:     &logSearch{text: "the clock of this node is far"},
+	}
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.Now = func() time.Time { return time.Now().Add(time.Duration(c.offsets[id].Load())) }
+		o.Logger = slog.New(slog.NewTextHandler(c.warning, nil))
+	}
+	c.parts = func(_ string, p *Parts) {
+		p.Expired = func(_ context.Context, ms int64) (*command.Command, error) {
+			c.expiredBy.Store(max(c.expiredBy.Load(), ms))
+			return nil, nil
+		}
+	}
+	return c
+}
+
+// wantNothingAhead fails the test if any command was dated, or any document expired, by a time in the future.
+func (c *clockedCluster) wantNothingAhead() {
+	c.t.Helper()
+	var datedMs int64
+	c.leader().sm.get(func(s *machineState) { datedMs = s.Clock })
+	for what, ms := range map[string]int64{"a command is dated": datedMs, "documents expire": c.expiredBy.Load()} {
+		if ahead := time.Until(time.UnixMilli(ms)); ahead > clockTolerance {
+			c.t.Errorf("%s %v ahead", what, ahead)
+		}
+	}
+}
+
+//test:race
+func TestALeaderWhoseClockJumpsDeletesNothingEarly(t *testing.T) {
+	c := newClockedCluster(t)
+	c.three()
+	leader := c.leader()
+	waitFor(t, "it knows both other clocks", func() bool {
+		b := leader.clock.bounds.Load()
+		return b != nil && b.earliestMs != math.MinInt64
+	})
+	for _, jump := range []time.Duration{fortyDays, -fortyDays} {
+		c.offsets[leader.id].Store(int64(jump))
+		c.write("d", "x")
+		leader.leadership.removeExpired(t.Context(), new(time.Time))
+		c.wantNothingAhead()
+		if off := time.Until(leader.Now()).Abs(); off > clockTolerance {
+			t.Errorf("after a jump of %v, the time is off by %v", jump, off)
+		}
+		correction := time.Duration(leader.LocalStatus().ClockCorrectionMs) * time.Millisecond
+		if (correction + jump).Abs() > clockTolerance {
+			t.Errorf("after a jump of %v, the status has a correction of %v", jump, correction)
+		}
+	}
+	if !c.warning.found.Load() {
+		t.Error("the wrong clock is not logged")
+	}
+
+	c.offsets[leader.id].Store(int64(clockTolerance / 2))
+	if correction := leader.LocalStatus().ClockCorrectionMs; correction != 0 {
+		t.Errorf("a clock that is half a minute ahead is corrected by %d ms", correction)
+	}
+
+	// If all clocks are set, the new time counts.
+	for _, offset := range c.offsets {
+		offset.Store(int64(fortyDays))
+	}
+	waitFor(t, "the leader follows", func() bool { return time.Until(leader.Now()) > fortyDays-clockTolerance })
+}
+
+// The node with the lowest id bootstraps the cluster, and is its first leader.
+func TestALeaderThatStartsWithAWrongClockDeletesNothingEarly(t *testing.T) {
+	c := newClockedCluster(t)
+	c.offsets["n1"].Store(int64(fortyDays))
+	c.three()
+	c.write("d", "x")
+	waitFor(t, "a check for expired documents", func() bool { return c.expiredBy.Load() != 0 })
+	c.wantNothingAhead()
+}
+
+func TestASoleVoterTrustsItsClock(t *testing.T) {
+	c := newClockedCluster(t)
+	c.offsets["n1"].Store(int64(fortyDays))
+	c.start("n1", 1)
+	waitFor(t, "documents expire by that clock", func() bool {
+		return time.Until(time.UnixMilli(c.expiredBy.Load())) > fortyDays-time.Hour
+	})
+}

@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// withLongTimers starts three nodes whose timeouts are longer than any wait of a test.
+func withLongTimers(t *testing.T) *testCluster {
+	t.Helper()
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.HeartbeatTimeout = 4 * waitLimit
+		o.ElectionTimeout = 4 * waitLimit
+	}
+	c.three()
+	return c
+}
+
+// kill makes a node look as if its process had ended: its port refuses connections, and its own are closed.
+func (c *testCluster) kill(n *testNode) {
+	n.proxy.close()
+	c.net.isolate(n.id, true)
+}
+
+//test:race
+func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
+	c := withLongTimers(t)
+	old := c.leader()
+	term := old.replica.term()
+	c.kill(old)
+	if next := c.leader(old.id); next.replica.term() != term+1 {
+		t.Errorf("the leader of term %d was succeeded in term %d", term, next.replica.term())
+	}
+}
+
+// Closed connections alone prove nothing. A proxy or a firewall may close them while the leader is well.
+func TestALeaderWhosePortIsOpenKeepsItsLease(t *testing.T) {
+	c := withLongTimers(t)
+	leader, follower := c.leader(), c.follower()
+	_, at := follower.replica.otherLeader()
+	c.net.isolate(leader.id, true)
+	waitFor(t, "the follower notices", func() bool { return follower.replica.silence.read().hungUp })
+	if follower.succession.refusesConnections(t.Context(), at, waitLimit) {
+		t.Error("a port that accepts connections counts as closed")
+	}
+	if loss := follower.replica.silence.lossIn(follower.replica.term()); loss != nil {
+		t.Errorf("the follower has lost its leader: %+v", loss)
+	}
+}
+
+// slowLibrary lengthens the library's own timers, so that only succession can start an election.
+func (n *testNode) slowLibrary() {
+	n.timers.mu.Lock()
+	n.timers.o.HeartbeatTimeout = 4 * waitLimit
+	n.timers.o.ElectionTimeout = 4 * waitLimit
+	n.timers.mu.Unlock()
+	n.timers.update()
+}
+
+// The follower with the lower id lacks an entry. If it stood, the other would refuse it, and nobody would stand again.
+//
+//test:race
+func TestTheLongestLogSucceedsASilentLeader(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
+	c.three()
+	old := c.leader()
+	term := old.replica.term()
+	followers := c.others(old.id)
+	short, long := c.nodes[followers[0]], c.nodes[followers[1]]
+	short.slowLibrary()
+	long.slowLibrary()
+	c.net.block(old, short, true)
+	c.write("d", "x")
+
+	// One follower is no majority.
+	waitFor(t, "it has lost the leader", func() bool { return short.replica.silence.lossIn(term) != nil })
+	if short.succession.isSuccessor(t.Context(), old.id, short.replica.silence.lossIn(term)) {
+		t.Error("one follower deposes the leader")
+	}
+
+	c.net.isolate(old.id, true)
+	waitFor(t, "the longest log leads", long.replica.leads)
+	if long.replica.term() != term+1 {
+		t.Errorf("the leader of term %d was succeeded in term %d", term, long.replica.term())
+	}
+}
+
+func TestTheLogDecidesWhoStands(t *testing.T) {
+	for name, row := range map[string]struct{ better, worse candidacy }{
+		"a later term beats a longer log": {candidacy{LastTerm: 3, LastIndex: 5}, candidacy{LastTerm: 2, LastIndex: 9}},
+		"a longer log beats a handicap":   {candidacy{LastIndex: 6, Handicap: handicapDiskLow}, candidacy{LastIndex: 5}},
+		"of equal logs, the applied one":  {candidacy{LastIndex: 5}, candidacy{LastIndex: 5, Handicap: handicapBacklog}},
+	} {
+		if row.better.compare(&row.worse) <= 0 || row.worse.compare(&row.better) >= 0 {
+			t.Error(name)
+		}
+	}
+}
+
+func TestAFollowerBlamesNoLeaderForItsOwnDisk(t *testing.T) {
+	s := &leaderSilence{}
+	s.setDeaf(true)
+	s.since = time.Now().Add(-time.Hour)
+	if length := s.read().length; length != 0 {
+		t.Errorf("while Raft is busy: %v of silence", length)
+	}
+	s.setDeaf(false)
+	if length := s.read().length; length >= time.Hour {
+		t.Errorf("afterwards: %v of silence", length)
+	}
+}
+
+func TestALeaderThatIsHeardAgainIsNotLost(t *testing.T) {
+	s := &leaderSilence{}
+	own := &candidacy{Term: 7}
+	before := s.read()
+	s.heard(7)
+	if s.noteLoss(before, own) {
+		t.Error("a request during the check doesn't count")
+	}
+	s.noteLoss(s.read(), own)
+	s.heard(7)
+	if s.lossIn(7) != nil {
+		t.Error("a request after the loss doesn't count")
+	}
+}
+
+// An election on slow disks gets more time, and the next one doesn't inherit it.
+func TestASlowVoteLengthensOnlyItsOwnElection(t *testing.T) {
+	c := newTestCluster(t)
+	c.three()
+	n := c.follower()
+	timeout := func() time.Duration { return n.replica.raft.Load().ReloadableConfig().ElectionTimeout }
+	c.net.isolate(n.id, true)
+	eventually(t, "the timeout grows", func() error {
+		n.timers.wroteVote(time.Second)
+		if timeout() != electionWrites*time.Second {
+			return errors.New(timeout().String())
+		}
+		return nil
+	})
+	c.net.isolate(n.id, false)
+	waitFor(t, "it shrinks again", func() bool { return timeout() == n.o.ElectionTimeout })
+}

@@ -1,0 +1,84 @@
+package httpapi
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptrace"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+)
+
+func (b *backend) Staleness() time.Duration { return time.Duration(b.staleness.Load()) }
+
+// keepsConnection reads a path, and reports whether the client's next request uses the same connection.
+func (n *node) keepsConnection(t *testing.T, path string) bool {
+	t.Helper()
+	localAddr := func(path string) (addr string) {
+		trace := &httptrace.ClientTrace{GotConn: func(c httptrace.GotConnInfo) { addr = c.Conn.LocalAddr().String() }}
+		ctx := httptrace.WithClientTrace(t.Context(), trace)
+		request, err := http.NewRequestWithContext(ctx, http.MethodHead, n.url+path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		response, err := n.client.Do(request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = response.Body.Close()
+		return addr
+	}
+	first := localAddr(path)
+	return localAddr("/livez?consistency=local") == first
+}
+
+func overBothProtocols(t *testing.T, change func(*settings), test func(*testing.T, *node)) {
+	t.Run("HTTP/1.1", func(t *testing.T) { test(t, startNode(t, change)) })
+	t.Run("HTTP/2", func(t *testing.T) {
+		secure := http2(t)
+		test(t, startNode(t, func(o *settings) {
+			secure(o)
+			change(o)
+		}))
+	})
+}
+
+// Behind a load balancer, only a new connection can reach another node.
+func TestANodeThatCannotServeClosesTheConnection(t *testing.T) {
+	overBothProtocols(t, func(*settings) {}, func(t *testing.T, n *node) {
+		for err, kept := range map[error]bool{
+			contract.ErrNoLeader: false,
+			contract.ErrNotReady: false,
+			contract.ErrBehind:   false,
+			contract.ErrTooStale: false,
+			&contract.OverloadError{Reason: contract.Concurrency}: true,
+			nil: true,
+		} {
+			n.onView = func(context.Context, contract.Consistency) error { return err }
+			if got := n.keepsConnection(t, "/v1/collections"); got != kept {
+				t.Errorf("after the error %v, the connection is kept: %v", err, got)
+			}
+		}
+	})
+}
+
+func TestAStaleNodeClosesOldConnections(t *testing.T) {
+	overBothProtocols(t, func(o *settings) { o.StaleAfter = time.Nanosecond }, func(t *testing.T, n *node) {
+		if !n.keepsConnection(t, "/v1/collections") {
+			t.Error("a node that is up to date closes the connection")
+		}
+		n.staleness.Store(int64(time.Hour))
+		if !n.keepsConnection(t, "/v1/collections?consistency=local") {
+			t.Error("a local read closes the connection")
+		}
+		if n.keepsConnection(t, "/v1/collections") {
+			t.Error("a reader stays at the stale node")
+		}
+	})
+	n := startNode(t, func(o *settings) { o.StaleAfter = time.Hour })
+	n.staleness.Store(int64(2 * time.Hour))
+	if !n.keepsConnection(t, "/v1/collections") {
+		t.Error("a client that comes back needs a connection for each request")
+	}
+}
