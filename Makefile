@@ -432,7 +432,7 @@ bench-grown: $(if $(WITH),$(if $(MEASURED_SNIPCTL),,build-snipctl),build) ## wha
 bench-compare: setup ## compare writes and reads with etcd from the PATH, or WITH="other builds of snipdb"
 	SNIPDB_COMPARE='$(or $(WITH),etcd)' $(COMPARE) -bench '^BenchmarkCompareWrites$$'
 
-bench-illness: $(if $(WITH),setup,build) ## what a frozen, slow or far node costs, beside etcd from the PATH; SCENARIO=blip
+bench-illness: $(if $(WITH),setup,build) ## what a killed, frozen, slow or far node costs, beside etcd from the PATH; SCENARIO=blip
 	SNIPDB_COMPARE_ILLNESS=1 PROCTEST_SNIPDB='$(MEASURED)' $(COMPARE) -bench '^BenchmarkIllNode$$/$(SCENARIO)'
 
 bench-feed: setup ## what 1,000 waiting consumers of the change feed cost, and how soon a change reaches one

@@ -31,22 +31,32 @@ type majorityClock struct {
 
 	// bounds is nil while too few voters have reported their clocks, and for a sole voter.
 	bounds atomic.Pointer[clockBounds]
-	// gaveUp is set once this node has asked the voters as their leader. From then on it doesn't wait for reports.
-	gaveUp atomic.Bool
+	// compared is set for good once a majority of the voters has been asked for its clocks. Until then this node dates
+	// no commands, because a clock is most often wrong after a start.
+	compared atomic.Bool
 	// corrected says what the log was last told.
 	corrected atomic.Bool
 
-	mu sync.Mutex // guards atOrigin
+	mu sync.Mutex // guards the fields below
 	// atOrigin has what the other voters' clocks showed at origin, in Unix milliseconds.
 	atOrigin map[raft.ServerID]int64
+	// reachedMs is a time that the cluster had already reached, carried back to origin: the majority's time before the
+	// last report, or the log's last timestamp.
+	reachedMs int64
 }
 
 // clockBounds are the earliest and the latest majority time that this node's own clock can bring about, as of origin.
 type clockBounds struct{ earliestMs, latestMs int64 }
 
+// majorityMs returns the majority's time if this node's own clock shows ownMs.
+func (b *clockBounds) majorityMs(ownMs int64) int64 { return min(max(ownMs, b.earliestMs), b.latestMs) }
+
 func newMajorityClock(wall func() time.Time, r *replica, log *slog.Logger) *majorityClock {
 	return &majorityClock{wall: wall, replica: r, log: log, origin: time.Now(), atOrigin: map[raft.ServerID]int64{}}
 }
+
+// backToOrigin returns what a clock that shows ms now has shown at origin.
+func (c *majorityClock) backToOrigin(ms int64) int64 { return ms - time.Since(c.origin).Milliseconds() }
 
 // now returns the corrected time.
 func (c *majorityClock) now() time.Time {
@@ -62,9 +72,8 @@ func (c *majorityClock) now() time.Time {
 func (c *majorityClock) correction(own time.Time) time.Duration {
 	var correction time.Duration
 	if b := c.bounds.Load(); b != nil {
-		ownMs := own.UnixMilli() - time.Since(c.origin).Milliseconds()
-		majorityMs := min(max(ownMs, b.earliestMs), b.latestMs)
-		correction = time.UnixMilli(majorityMs).Sub(time.UnixMilli(ownMs))
+		ownMs := c.backToOrigin(own.UnixMilli())
+		correction = time.UnixMilli(b.majorityMs(ownMs)).Sub(time.UnixMilli(ownMs))
 	}
 	wrong := correction.Abs() > clockTolerance
 	changed := c.corrected.CompareAndSwap(!wrong, wrong)
@@ -87,7 +96,15 @@ func (c *majorityClock) report(id raft.ServerID, ms int64) {
 		return
 	}
 	c.mu.Lock()
-	c.atOrigin[id] = ms - time.Since(c.origin).Milliseconds()
+	c.atOrigin[id] = c.backToOrigin(ms)
+	c.mu.Unlock()
+	c.updateBounds()
+}
+
+// noteLogTime notes the timestamp of the log's last command.
+func (c *majorityClock) noteLogTime(ms int64) {
+	c.mu.Lock()
+	c.reachedMs = max(c.reachedMs, c.backToOrigin(ms))
 	c.mu.Unlock()
 	c.updateBounds()
 }
@@ -104,7 +121,19 @@ func (c *majorityClock) updateBounds() {
 			reports = append(reports, ms)
 		}
 	}
-	c.bounds.Store(boundsOf(reports, len(others), votes))
+	if before := c.bounds.Load(); before != nil {
+		c.reachedMs = max(c.reachedMs, before.majorityMs(c.backToOrigin(c.wall().UnixMilli())))
+	}
+	b := boundsOf(reports, len(others), votes)
+	if b != nil && b.earliestMs == math.MinInt64 {
+		// With so few reports, a single clock that is behind would decide. Then the earlier time is still the safe one,
+		// but it must not date writes before those that the cluster has made already.
+		b.latestMs = max(b.latestMs, c.reachedMs)
+	}
+	c.bounds.Store(b)
+	if b != nil {
+		c.compared.Store(true)
+	}
 }
 
 // boundsOf returns the bounds that follow from the reports of some of the other voters, or nil if these don't make a
@@ -127,10 +156,6 @@ func boundsOf(reports []int64, others int, votes bool) *clockBounds {
 	}
 	return b
 }
-
-// mayDate reports whether this node may date commands. A node that has just started must compare its clock first,
-// because that is when clocks are most often wrong.
-func (c *majorityClock) mayDate() bool { return c.bounds.Load() != nil || c.gaveUp.Load() }
 
 // compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups, and for
 // the moment at which it is elected. A leader gets further reports from diskRole's questions.

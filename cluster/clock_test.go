@@ -134,3 +134,41 @@ func TestASoleVoterTrustsItsClock(t *testing.T) {
 		return time.Until(time.UnixMilli(c.expiredBy.Load())) > fortyDays-time.Hour
 	})
 }
+
+// The leader knows only one other clock, so it can't tell which of the two is wrong.
+func TestATieOfTwoClocksDatesNothingBack(t *testing.T) {
+	c := newClockedCluster(t)
+	c.start("n1", 2, "n1", "n2")
+	c.start("n2", 2, "n1", "n2")
+	c.allReady()
+	leader, follower := c.leader(), c.follower()
+	for _, wrong := range []struct {
+		node   *testNode
+		offset time.Duration
+	}{{follower, -fortyDays}, {leader, fortyDays}} {
+		c.offsets[wrong.node.id].Store(int64(wrong.offset))
+		waitFor(t, "the follower reports", func() bool {
+			return len(leader.roster.progress(t.Context(), leader.replica.otherVoters())) == 1
+		})
+		if off := time.Until(leader.Now()); off.Abs() > clockTolerance {
+			t.Errorf("with the clock of %s wrong, the time is off by %v", wrong.node.id, off)
+		}
+		c.offsets[wrong.node.id].Store(0)
+	}
+}
+
+// The second leader knows the others' clocks before it is elected, and loses them with the voters.
+func TestALeaderThatBecomesTheSoleVoterKeepsWriting(t *testing.T) {
+	c := newClockedCluster(t)
+	c.three()
+	next := c.follower()
+	next.roster.progress(t.Context(), next.replica.otherVoters())
+	must(t, c.leader().TransferLeadership(t.Context(), next.id))
+	waitFor(t, "it leads", next.replica.leads)
+	for _, id := range c.others(next.id) {
+		c.remove(id)
+		c.stop(id)
+	}
+	next.clock.updateBounds()
+	c.write("d", "x")
+}

@@ -106,8 +106,8 @@ func (l *leadership) startDuties(ctx context.Context, term uint64) (end func()) 
 func (l *leadership) duties(ctx context.Context, term uint64) {
 	var ticked, lastExpiryCheck time.Time
 	keepUpSince := map[raft.ServerID]time.Time{}
-	l.compareClockOnce(ctx)
 	for {
+		l.compareClockOnce(ctx)
 		if l.state.ClusterID() == "" {
 			l.initCluster(ctx)
 		}
@@ -138,15 +138,16 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 	}
 }
 
-// compareClockOnce asks the voters for their clocks, if this node can't date commands yet. If too few of them report
-// one, it trusts its own.
+// compareClockOnce asks the voters for their clocks, unless this node has compared its own already. If a majority
+// answers, but too few of them report a clock because they run an older release, the node trusts its own.
 func (l *leadership) compareClockOnce(ctx context.Context) {
-	if l.clock.mayDate() {
+	if l.clock.compared.Load() {
 		return
 	}
-	l.roster.progress(ctx, l.replica.otherVoters())
-	if ctx.Err() == nil {
-		l.clock.gaveUp.Store(true)
+	others := l.replica.otherVoters()
+	voters := len(others) + 1
+	if answered := len(l.roster.progress(ctx, others)) + 1; answered > voters/2 {
+		l.clock.compared.Store(true)
 	}
 }
 

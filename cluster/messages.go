@@ -97,9 +97,9 @@ type progressResponse struct {
 	Readers loghold.Positions `json:"readers,omitzero"`
 	// Syncs says how fast the node's disk is.
 	Syncs syncTimes `json:"syncs_ns,omitempty"`
-	// VoteWait is how long the node has been waiting for a write of its term or vote.
-	VoteWait time.Duration `json:"vote_wait_ns,omitempty"`
-	// Candidacy is set while the node has lost the leader of its term.
+	// DiskWait is how long the node's pending write of its log, term or vote has taken so far.
+	DiskWait time.Duration `json:"disk_wait_ns,omitempty"`
+	// Candidacy is set if the node has lost a leader. It may be of an earlier term.
 	Candidacy *candidacy `json:"candidacy,omitempty"`
 	// ClockMs is the node's wall clock, without any correction, in Unix milliseconds.
 	ClockMs int64 `json:"clock_ms,omitempty"`

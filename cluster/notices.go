@@ -18,7 +18,7 @@ type notices struct {
 	// repeatAfter is how long a notice is not sent again.
 	repeatAfter time.Duration
 	// maxSilence is how recently a follower must have answered for Raft to get a cached response, which Raft counts as
-	// contact. See Group.raftConfig.
+	// contact. See Options.leaderLease.
 	maxSilence time.Duration
 
 	mu        sync.Mutex // guards the fields below

@@ -188,7 +188,7 @@ func (p *proposals) prepare(c *command.Command, encoded []byte) (*proposal, erro
 	if p.suspended.Load() {
 		return nil, errDiskHangs
 	}
-	if !p.clock.mayDate() {
+	if !p.clock.compared.Load() {
 		return nil, errCatchingUp
 	}
 	if term := p.replica.term(); p.timestampTerm.Load() != term {
@@ -214,6 +214,7 @@ func (p *proposals) loadLastTimestamp(term uint64) {
 		index, ms := lastCommand(p.replica.entries, last)
 		p.inherited.Store(index)
 		p.newestMs = max(p.newestMs, ms)
+		p.clock.noteLogTime(ms)
 	}
 }
 

@@ -178,9 +178,7 @@ func (g *Group) othersCanGoOn() bool {
 	stall := g.o.LogWriteLimit / 4
 	well := 0
 	for _, p := range g.roster.progress(g.tasks.ctx, others) {
-		// The newest time is that of the append in progress, or of one that may have ended only a moment ago.
-		stalls := len(p.Syncs) > 0 && p.Syncs[0] >= stall || p.VoteWait >= stall
-		if p.Running && !p.DiskFull && !stalls {
+		if p.Running && !p.DiskFull && p.DiskWait < stall {
 			well++
 		}
 	}

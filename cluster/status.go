@@ -303,8 +303,8 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		Level:     level,
 		Syncs:     g.disk.recent(),
 		Readers:   g.LogHold().Positions(),
-		VoteWait:  g.voteDisk.waiting(),
-		Candidacy: g.replica.silence.lossIn(g.replica.term()),
+		DiskWait:  max(g.disk.waiting(), g.voteDisk.waiting()),
+		Candidacy: g.replica.silence.lastLoss(),
 		ClockMs:   g.host.o.Now().UnixMilli(),
 	}, nil
 }

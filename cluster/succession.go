@@ -46,6 +46,9 @@ type candidacy struct {
 	LastIndex uint64 `json:"last_index"`
 	// Handicap is 0 for a follower that could take writes at once, and higher for one that would make a worse leader.
 	Handicap int `json:"handicap,omitempty"`
+	// Stands means that the follower has started the election. With five voters, a better one may notice the loss only
+	// afterwards, and must not split the vote.
+	Stands bool `json:"stands,omitempty"`
 }
 
 // The handicaps of a candidacy.
@@ -106,9 +109,12 @@ func (s *succession) look(ctx context.Context) (pause time.Duration) {
 	if !s.replica.silence.noteLoss(silence, own) || !s.isSuccessor(ctx, leader, own) {
 		return successionPoll
 	}
-	// Asking took time. Check again, because the library obeys TimeoutNow in any term, even as the leader.
-	stillLost := s.replica.silence.lossIn(term) != nil && s.replica.term() == term
-	if stillLost && s.replica.raft.Load().State() == raft.Follower {
+	// Asking took time. Check again, because the library obeys TimeoutNow in any term, even as the leader. It forgets
+	// the leader as soon as its own timer fires, or another candidate's request arrives.
+	standing := *own
+	standing.Stands = true
+	now, _ := s.replica.otherLeader()
+	if now == leader && s.replica.term() == term && s.replica.silence.noteLoss(silence, &standing) {
 		s.stoodIn = term
 		s.log.Warn("a majority has lost the leader: this node stands for election", "leader", leader, "term", term)
 		s.replica.standForElection(ctx, s.roster.self.RaftAddr, s.o.ElectionTimeout)
@@ -172,7 +178,7 @@ func (s *succession) isSuccessor(ctx context.Context, leader string, own *candid
 			continue
 		}
 		lost++
-		if cmp.Or(p.Candidacy.compare(own), cmp.Compare(s.replica.id, string(id))) > 0 {
+		if p.Candidacy.Stands || cmp.Or(p.Candidacy.compare(own), cmp.Compare(s.replica.id, string(id))) > 0 {
 			return false
 		}
 	}

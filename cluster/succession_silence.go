@@ -77,14 +77,19 @@ func (s *leaderSilence) noteLoss(reading silenceReading, own *candidacy) bool {
 	return true
 }
 
-// lossIn returns this node's candidacy if it has lost the leader of a term, and otherwise nil.
-func (s *leaderSilence) lossIn(term uint64) *candidacy {
+// lastLoss returns this node's candidacy after the last leader that it has lost, or nil.
+func (s *leaderSilence) lastLoss() *candidacy {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.loss == nil || s.loss.Term != term {
-		return nil
-	}
 	return s.loss
+}
+
+// lossIn returns this node's candidacy if it has lost the leader of a term, and otherwise nil.
+func (s *leaderSilence) lossIn(term uint64) *candidacy {
+	if loss := s.lastLoss(); loss != nil && loss.Term == term {
+		return loss
+	}
+	return nil
 }
 
 // watch returns a listener whose connections report their end. The operating system closes the connections of a killed

@@ -6,14 +6,17 @@ import (
 	"time"
 )
 
-// withLongTimers starts three nodes whose timeouts are longer than any wait of a test.
+// useLongTimers makes the timeouts longer than any wait of a test.
+func (o *Options) useLongTimers() {
+	o.HeartbeatTimeout = 4 * waitLimit
+	o.ElectionTimeout = 4 * waitLimit
+}
+
+// withLongTimers starts three nodes that use them.
 func withLongTimers(t *testing.T) *testCluster {
 	t.Helper()
 	c := newTestCluster(t)
-	c.opts = func(_ string, o *nodeOptions) {
-		o.HeartbeatTimeout = 4 * waitLimit
-		o.ElectionTimeout = 4 * waitLimit
-	}
+	c.opts = func(_ string, o *nodeOptions) { o.useLongTimers() }
 	c.three()
 	return c
 }
@@ -35,6 +38,28 @@ func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
+// Two voters are gone, and the three others are just a majority.
+func TestFiveVotersElectOneSuccessor(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useLongTimers() }
+	ids := []string{"n1", "n2", "n3", "n4", "n5"}
+	for _, id := range ids {
+		c.start(id, len(ids), ids...)
+	}
+	c.allReady()
+	first := c.leader()
+	term := first.replica.term()
+	c.kill(first)
+	second := c.leader(first.id)
+	for _, id := range c.others(first.id) {
+		waitFor(t, id+" follows", func() bool { return c.nodes[id].Leader().ID == second.id })
+	}
+	c.kill(second)
+	if third := c.leader(first.id, second.id); third.replica.term() != term+2 {
+		t.Errorf("two elections led from term %d to %d", term, third.replica.term())
+	}
+}
+
 // Closed connections alone prove nothing. A proxy or a firewall may close them while the leader is well.
 func TestALeaderWhosePortIsOpenKeepsItsLease(t *testing.T) {
 	c := withLongTimers(t)
@@ -53,8 +78,7 @@ func TestALeaderWhosePortIsOpenKeepsItsLease(t *testing.T) {
 // slowLibrary lengthens the library's own timers, so that only succession can start an election.
 func (n *testNode) slowLibrary() {
 	n.timers.mu.Lock()
-	n.timers.o.HeartbeatTimeout = 4 * waitLimit
-	n.timers.o.ElectionTimeout = 4 * waitLimit
+	n.timers.o.useLongTimers()
 	n.timers.mu.Unlock()
 	n.timers.update()
 }

@@ -101,7 +101,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # A node is ready only once it votes, so that the next one may then be stopped.
+          # A node is ready only once it votes, so that the next one may then be stopped. The parameters take a
+          # follower out of service while it lags far behind.
           readinessProbe:
             httpGet: {path: "/readyz?consistency=bounded&max_staleness=10s", port: http, scheme: HTTPS}
             periodSeconds: 5

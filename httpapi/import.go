@@ -153,7 +153,17 @@ func (x *exchange) admitStream(permit *importPermit) error {
 	if err != nil {
 		return err
 	}
-	if err := x.s.backend.Ready(); !errors.Is(err, contract.ErrNoVote) { // forwarding needs no vote
+	err = x.readyToForward()
+	// A new leader admits writes a moment before it is ready. A linearizable read waits for just that.
+	if contract.NeedsNextLeader(err) && x.awaitConsistency(contract.Consistency{Level: contract.Linearizable}) == nil {
+		err = x.readyToForward()
+	}
+	return err
+}
+
+// readyToForward is Backend.Ready for a task that needs no vote.
+func (x *exchange) readyToForward() error {
+	if err := x.s.backend.Ready(); !errors.Is(err, contract.ErrNoVote) {
 		return err
 	}
 	return nil

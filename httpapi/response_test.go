@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 func (b *backend) Staleness() time.Duration { return time.Duration(b.staleness.Load()) }
@@ -81,4 +82,20 @@ func TestAStaleNodeClosesOldConnections(t *testing.T) {
 	if !n.keepsConnection(t, "/v1/collections") {
 		t.Error("a client that comes back needs a connection for each request")
 	}
+}
+
+func TestAnImportWaitsUntilANewLeaderIsReady(t *testing.T) {
+	n := startNode(t, nil)
+	n.onAdmit = func(int64, bool) error {
+		n.ready = contract.ErrNotReady // the leader has changed while the admission check waited
+		return nil
+	}
+	n.onView = func(_ context.Context, c contract.Consistency) error {
+		if c.Level == contract.Linearizable {
+			n.ready, n.onAdmit = nil, nil
+		}
+		return nil
+	}
+	n.want(t, http.StatusOK, nil, http.MethodPost, "/v1/collections/c/import", `{"id":"d","content":"x"}`,
+		"Content-Type", wire.TypeNDJSON)
 }

@@ -2,6 +2,7 @@ package shards
 
 import (
 	"context"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 )
@@ -14,8 +15,8 @@ const maxExpiryCommands = 20
 func (mg *migrator) deleteExpired(ctx context.Context) error {
 	for range maxExpiryCommands {
 		// The refusal has raised latestMs to the time by which the step was judged, and the deletion is dated no
-		// earlier (R4).
-		deletion, err := mg.o.State.Expired(ctx, mg.client.latestMs())
+		// earlier (R4). But another shard's wrong clock may have raised it further.
+		deletion, err := mg.o.State.Expired(ctx, min(mg.client.latestMs(), mg.now().Add(ClockSkew).UnixMilli()))
 		if err != nil || deletion == nil {
 			return err
 		}
@@ -25,4 +26,12 @@ func (mg *migrator) deleteExpired(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// now returns the time by which this shard deletes.
+func (mg *migrator) now() time.Time {
+	if mg.o.Now == nil {
+		return time.Now()
+	}
+	return mg.o.Now()
 }

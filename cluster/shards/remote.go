@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -21,6 +22,9 @@ const (
 	pingAfter = time.Second
 	// maxSilence is how long a node may send nothing at all before an RPC to it is abandoned.
 	maxSilence = 3 * time.Second
+	// askSuccessorAfter is how long a leader may send nothing, not even the response to a ping, before the other nodes
+	// of its shard are asked whether it has been replaced.
+	askSuccessorAfter = pingAfter + pingAfter/4
 	// resendPause is the pause before a command with an idempotency key is sent again.
 	resendPause = 100 * time.Millisecond
 )
@@ -95,12 +99,45 @@ func (r *remoteShard) deliver(ctx context.Context, body []byte) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
+	leader, results, err := splitLeader(response)
+	if err != nil {
+		return nil, err
+	}
+	r.noteLeader(node, leader)
+	return results, nil
+}
+
+// splitLeader splits the response to a write into the id of the shard's leader and the results.
+func splitLeader(response []byte) (leader string, results []byte, err error) {
 	if len(response) == 0 || len(response) < 1+int(response[0]) {
-		return nil, &contract.OutcomeUnknownError{Cause: errors.New("shards: the response to a write is truncated")}
+		return "", nil, &contract.OutcomeUnknownError{Cause: errors.New("shards: the response to a write is truncated")}
 	}
 	end := 1 + int(response[0])
-	r.noteLeader(node, string(response[1:end]))
-	return response[end:], nil
+	return string(response[1:end]), response[end:], nil
+}
+
+// awaitSuccessor returns true once a silent leader has been replaced, and false if ctx ends first. Its shard elects a
+// successor well before maxSilence, and the writes for that shard needn't wait any longer.
+func (r *remoteShard) awaitSuccessor(ctx context.Context, leader *command.Member) bool {
+	conns := r.client.conns
+	noCommands := peers.Pack([]struct{}{}, nil) // the response names the leader all the same
+	for ctx.Err() == nil {
+		for _, n := range findShard(r.client.catalog.current(), r.name).GetNodes() {
+			silent := time.Since(conns.Heard(leader.GetRaftAddr(), leader.GetNodeId())) >= askSuccessorAfter
+			if !silent || n.GetNodeId() == leader.GetNodeId() {
+				continue
+			}
+			askCtx, cancel := context.WithTimeout(ctx, pingAfter)
+			response, _ := conns.Call(askCtx, n.GetRaftAddr(), n.GetNodeId(), routePropose, noCommands)
+			cancel()
+			if next, _, _ := splitLeader(response); next != "" && next != leader.GetNodeId() {
+				r.leader.Store(&next)
+				return true
+			}
+		}
+		contract.Pause(ctx, resendPause)
+	}
+	return false
 }
 
 // noteLeader remembers the leader that the node from has named. A node that knows no leader is marked as failing, so
@@ -205,6 +242,14 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 		}
 	})
 	defer watchdog.Stop()
+	if leader := r.leader.Load(); route == routePropose && leader != nil && *leader == n.GetNodeId() {
+		successor := time.AfterFunc(askSuccessorAfter, func() {
+			if r.awaitSuccessor(ctx, n) {
+				cancel()
+			}
+		})
+		defer successor.Stop()
+	}
 	return conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
 }
 

@@ -2,6 +2,7 @@ package shards
 
 import (
 	"fmt"
+	"net"
 	"slices"
 	"testing"
 	"time"
@@ -77,5 +78,22 @@ func TestLogEntriesPerWrite(t *testing.T) {
 	}
 	if more > 4 { // allow for the shards' background commands
 		t.Errorf("%d of 80 writes had more entries", more)
+	}
+}
+
+// The harness gives a silent node a minute, which is longer than this test waits.
+func TestAWriteLeavesASilentLeaderThatWasReplaced(t *testing.T) {
+	all := startNodes(t, Default, "b")
+	frozen, err := net.Listen("tcp", ownLoopbackAddress()) // it never answers a handshake
+	must(t, err)
+	defer frozen.Close()
+	old := &command.Member{NodeId: "old", RaftAddr: frozen.Addr().String()}
+	r := &remoteShard{client: all[0].shards.client, name: "b"}
+	r.leader.Store(&old.NodeId)
+	if _, err := r.callNode(t.Context(), old, routePropose, nil); err == nil {
+		t.Error("the frozen node has answered")
+	}
+	if leader := *r.leader.Load(); leader != all[1].id {
+		t.Errorf("the next write goes to %q", leader)
 	}
 }

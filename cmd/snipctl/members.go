@@ -134,6 +134,7 @@ func (a *app) transferCommand() *cobra.Command {
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another node",
 		Long: `Makes NODE the leader, or else the voter that is most up to date.
+It waits until that node has caught up, and fails if the request's timeout comes first.
 With several shards, name a node: it then leads its own shard.`,
 	}
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
 	"runtime/debug"
@@ -33,6 +34,9 @@ import (
 //	13     response: the body
 //	       error response: a RemoteError as JSON
 //	       request: timeout in milliseconds (4 bytes), length of the route (1 byte), route, body
+//
+// Request ids begin at 1. A node that stops sends an error response with id 0 as its last frame, like HTTP/2's GOAWAY.
+// It means that the node has run none of the requests that are still unanswered.
 type Multiplexer struct {
 	endpoint    *Endpoint
 	handlers    map[string]func(context.Context, []byte) ([]byte, error) // by route
@@ -48,6 +52,7 @@ type Multiplexer struct {
 	working int            // running handlers, and connections with frames to write
 	running sync.WaitGroup // all goroutines
 	nodes   map[string]*muxPeer
+	callers map[*frameWriter]struct{} // the connections that other nodes have opened
 }
 
 const (
@@ -59,6 +64,9 @@ const (
 
 const (
 	frameHead = 13
+	// goAwayID is the id of a stopping node's last frame, and goAwayTimeout how long the node may take to write it.
+	goAwayID      = 0
+	goAwayTimeout = time.Second
 	// maxFrameBytes bounds a request or a response.
 	maxFrameBytes  = 64 << 20
 	muxBufferBytes = 64 << 10
@@ -73,6 +81,7 @@ const (
 // reservation to the context.
 func (e *Endpoint) NewMultiplexer(handlers map[string]func(context.Context, []byte) ([]byte, error)) *Multiplexer {
 	m := &Multiplexer{endpoint: e, handlers: handlers, jobs: make(chan func()), nodes: map[string]*muxPeer{}}
+	m.callers = map[*frameWriter]struct{}{}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.idle, m.setIdle = context.WithCancel(m.ctx)
 	return m
@@ -91,12 +100,49 @@ func (m *Multiplexer) Close(ctx context.Context) {
 	m.mu.Unlock()
 	select {
 	case <-m.idle.Done():
+		m.goAway()
 	case <-ctx.Done():
 	}
 	m.mu.Lock() // run starts nothing after this
 	m.cancel()
 	m.mu.Unlock()
 	m.running.Wait()
+}
+
+// goAway tells the callers that all requests which were run have been answered. Without that, a request that is in
+// transit when its connection closes would have an unknown outcome.
+func (m *Multiplexer) goAway() {
+	m.mu.Lock()
+	callers := slices.Collect(maps.Keys(m.callers))
+	cutOff := m.ctx.Err() != nil // by an earlier Close, so some requests have run without an answer
+	m.mu.Unlock()
+	if cutOff {
+		return
+	}
+	written := make(chan struct{}, len(callers))
+	for _, out := range callers {
+		out.sendError(func() { written <- struct{}{} }, goAwayID, contract.ErrShutdown)
+	}
+	timeout := time.After(goAwayTimeout)
+	for range callers {
+		select {
+		case <-written:
+		case <-timeout:
+			return
+		}
+	}
+}
+
+// addCaller registers a connection for goAway, and returns the function that removes it.
+func (m *Multiplexer) addCaller(out *frameWriter) (remove func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.callers[out] = struct{}{}
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.callers, out)
+	}
 }
 
 // run starts a goroutine, unless the Multiplexer is closed.
@@ -116,6 +162,24 @@ func (m *Multiplexer) work(f func()) bool {
 	m.mu.Lock()
 	m.working++
 	m.mu.Unlock()
+	return m.startWorker(f)
+}
+
+// accept is work for a request, which is refused as soon as Close has begun. It checks and counts in one step, so that
+// no request can start once Close has found the Multiplexer idle.
+func (m *Multiplexer) accept(f func()) bool {
+	m.mu.Lock()
+	if m.closing {
+		m.mu.Unlock()
+		return false
+	}
+	m.working++
+	m.mu.Unlock()
+	return m.startWorker(f)
+}
+
+// startWorker runs work that is counted in m.working already.
+func (m *Multiplexer) startWorker(f func()) bool {
 	end := func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -158,12 +222,6 @@ func (m *Multiplexer) nextJob() func() {
 	case <-m.ctx.Done():
 		return nil
 	}
-}
-
-func (m *Multiplexer) isClosing() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.closing
 }
 
 // Call sends a request to a node and returns its response.
@@ -345,14 +403,7 @@ func (c *muxConn) read(ctx context.Context) {
 	for {
 		id, kind, body, err := nextFrame(in)
 		if err != nil {
-			_ = c.out.conn.Close()
-			c.mu.Lock()
-			left := c.waiting
-			c.waiting = nil
-			c.mu.Unlock()
-			for _, done := range left {
-				done <- reply{err: fmt.Errorf("the connection has ended: %w", err)}
-			}
+			c.close(fmt.Errorf("the connection has ended: %w", err))
 			return
 		}
 		c.heard.Store(time.Now().UnixNano())
@@ -365,8 +416,24 @@ func (c *muxConn) read(ctx context.Context) {
 			remote.Message = cleanText(remote.Message)
 			r = reply{err: remote}
 		}
+		if id == goAwayID && r.err != nil {
+			c.close(r.err)
+			return
+		}
 		c.end(id, r)
 	}
+}
+
+// close fails all pending requests, and closes the connection.
+func (c *muxConn) close(err error) {
+	c.mu.Lock()
+	left := c.waiting
+	c.waiting = nil
+	c.mu.Unlock()
+	for _, done := range left {
+		done <- reply{err: err}
+	}
+	_ = c.out.conn.Close()
 }
 
 // serve hijacks a connection that another node has opened, and serves its requests.
@@ -397,6 +464,7 @@ func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) 
 	served := &servedConn{}
 	defer served.noteEnd()
 	out := &frameWriter{mux: m, conn: conn}
+	defer m.addCaller(out)()
 	in := bufio.NewReaderSize(buffered, muxBufferBytes)
 	var cancels sync.Map // by request id
 	for {
@@ -426,13 +494,12 @@ func (m *Multiplexer) serveConn(conn net.Conn, buffered io.Reader, node string) 
 				err = fmt.Errorf("response of %d bytes, at most %d", len(response), maxFrameBytes)
 			}
 			if err != nil {
-				text, _ := json.Marshal(EncodeError(err)) // can't fail: only strings and numbers
-				out.sendThen(cancel, id, frameError, text)
+				out.sendError(cancel, id, err)
 				return
 			}
 			out.sendThen(cancel, id, frameResponse, response)
 		}
-		if m.isClosing() || !m.work(func() { respond(m.handle(ctx, route, body)) }) {
+		if !m.accept(func() { respond(m.handle(ctx, route, body)) }) {
 			respond(nil, contract.ErrShutdown)
 		}
 	}
@@ -467,6 +534,12 @@ type frameWriter struct {
 
 func (f *frameWriter) send(id uint64, kind byte, parts ...[]byte) {
 	f.sendThen(nil, id, kind, parts...)
+}
+
+// sendError is sendThen for an error response.
+func (f *frameWriter) sendError(written func(), id uint64, err error) {
+	text, _ := json.Marshal(EncodeError(err)) // can't fail: only strings and numbers
+	f.sendThen(written, id, frameError, text)
 }
 
 // sendThen queues a frame. written, unless it is nil, is called when the frame has been written.

@@ -163,3 +163,19 @@ func TestAMultiplexerStops(t *testing.T) {
 	}
 	<-closed
 }
+
+// The request is registered but hasn't arrived, like one that is in transit when the node closes the connection.
+func TestARequestThatAStoppingNodeNeverGotIsNotApplied(t *testing.T) {
+	b, serving, mux := startMultiplexers(t, muxHandlers{"echo": func(_ context.Context, body []byte) ([]byte, error) {
+		return body, nil
+	}})
+	_, err := mux.Call(t.Context(), b.Addr(), "n2", "echo", nil)
+	must(t, err)
+	conn, err := mux.peer(b.Addr(), "n2").connected(t.Context())
+	must(t, err)
+	_, inTransit := conn.begin()
+	serving.Close(t.Context())
+	if err := (<-inTransit).err; contract.Outcome(err) != contract.OutcomeNotApplied {
+		t.Errorf("the outcome is unknown: %v", err)
+	}
+}

@@ -168,7 +168,7 @@ func (c *Config) registerHidden(f *pflag.FlagSet) {
 	f.DurationVar(&c.PromoteAfter, "promote-after", defaults.PromoteAfter,
 		"how long a new node must keep up before it gets a vote")
 	f.DurationVar(&c.LogWriteLimit, "log-write-limit", defaults.LogWriteLimit,
-		"exit if one write to the Raft log takes longer than this, unless there is no other voter")
+		"exit if one write to the Raft log takes longer than this, if the other voters can go on")
 	c.SnapshotLogBytes = settings.Bytes(defaults.SnapshotBytes)
 	f.Var(&c.SnapshotLogBytes, "snapshot-log-bytes", "take a snapshot after this much new log")
 	f.IntVar(&c.MaxInFlight, "max-in-flight", 4096,

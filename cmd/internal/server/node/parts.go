@@ -139,7 +139,7 @@ func (s *server) purgeOptions() purge.Options {
 		Group:     s.group,
 		Shards:    s.shards,
 		Backups:   s.backups,
-		Now:       s.now,
+		Now:       s.group.Now,
 		Logger:    s.log,
 	}
 }

@@ -48,10 +48,12 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// A stop has two deadlines. Together they are less than the 30 s that Kubernetes waits by default before it kills.
+// Each part of a stop has its own deadline. Together they are less than the 30 s that Kubernetes waits by default before it kills.
 const (
 	// requestsTimeout is how long the requests in progress may still take.
 	requestsTimeout = 15 * time.Second
+	// shardsTimeout is how much longer the requests of other shards may take.
+	shardsTimeout = 3 * time.Second
 	// handOverTimeout is for the transfer of the leadership. A slow request can't use it up.
 	handOverTimeout = 10 * time.Second
 )
@@ -221,7 +223,8 @@ func (s *server) wait(ctx context.Context, hangups <-chan os.Signal) error {
 
 // stop closes everything from the top down, the reverse of start.
 func (s *server) stop() error {
-	ctx, cancel := context.WithTimeout(context.Background(), requestsTimeout)
+	requestsEnd := time.Now().Add(requestsTimeout)
+	ctx, cancel := context.WithDeadline(context.Background(), requestsEnd)
 	defer cancel()
 	defer s.exitIfOutOfSpace()()
 	var errs []error
@@ -252,6 +255,8 @@ func (s *server) stop() error {
 		s.stopUpkeep()
 	}
 	if s.shards != nil {
+		ctx, cancel := context.WithDeadline(context.Background(), requestsEnd.Add(shardsTimeout))
+		defer cancel()
 		errs = append(errs, s.shards.Close(ctx))
 	}
 	// Transfer the leadership, so that the others need no election. Then stop Raft:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -34,6 +35,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Logger:       s.log,
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
 		CheckModel:   s.checkModel,
+		Now:          func() time.Time { return s.group.Now() }, // the group is opened later
 		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
 			Registerer:    s.registry,
 			RequestMemory: s.budget().requests,

@@ -45,7 +45,7 @@ type Options struct {
 	Group     *cluster.Group
 	Shards    *shards.Shards
 	Backups   *backups.Runner
-	// Now is this node's wall clock.
+	// Now is this node's wall clock, as Group.Now corrects it.
 	Now    func() time.Time
 	Logger *slog.Logger
 }

@@ -32,8 +32,8 @@ const (
 // reportFunc records one system's figure in a row of the table.
 type reportFunc func(row, figure string)
 
-// BenchmarkIllNode is `make bench-illness`. It measures how one frozen, slow or distant node affects the clients of the
-// other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
+// BenchmarkIllNode is `make bench-illness`. It measures how one killed, frozen, slow or distant node affects the clients
+// of the other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
 func BenchmarkIllNode(b *testing.B) {
 	if os.Getenv("SNIPDB_COMPARE_ILLNESS") == "" {
 		b.Skip("make bench-illness runs it")
@@ -49,7 +49,7 @@ func BenchmarkIllNode(b *testing.B) {
 		name string
 		run  func(testing.TB, system, reportFunc)
 	}{
-		{"frozen_follower", frozenFollower}, {"frozen_leader", frozenLeader},
+		{"frozen_follower", frozenFollower}, {"frozen_leader", frozenLeader}, {"killed_leader", killedLeader},
 		{"slow_leader", slowLeader}, {"slow_follower", slowFollower}, {"blip", blip},
 	} {
 		for column, s := range systems {
@@ -73,22 +73,26 @@ func BenchmarkIllNode(b *testing.B) {
 }
 
 func frozenFollower(tb testing.TB, s system, report reportFunc) {
-	freeze(tb, s, 1, "frozen follower", report)
+	strike(tb, s, 1, syscall.SIGSTOP, "frozen follower", report)
 }
 
 func frozenLeader(tb testing.TB, s system, report reportFunc) {
-	freeze(tb, s, 0, "frozen leader", report)
+	strike(tb, s, 0, syscall.SIGSTOP, "frozen leader", report)
 }
 
-// freeze starts three voters, and suspends voters[voter] with SIGSTOP. It reports the longest pause of the writes at
+func killedLeader(tb testing.TB, s system, report reportFunc) {
+	strike(tb, s, 0, syscall.SIGKILL, "killed leader", report)
+}
+
+// strike starts three voters, and sends a signal to voters[voter]. It reports the longest pause of the writes at
 // the third voter, which is healthy. For snipdb, it also reports how long the Go client is held up.
-func freeze(tb testing.TB, s system, voter int, what string, report reportFunc) {
+func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what string, report reportFunc) {
 	voters := s.startVoters(tb)
 	var turn func() error
 	if s == (snipdbSystem{}) {
 		turn = goClientTurn(tb, voters)
 	}
-	voters[voter].signal(tb, syscall.SIGSTOP)
+	voters[voter].signal(tb, signal)
 	var writes calls
 	var writing sync.WaitGroup
 	write := func() error { return s.put(voters[2], newKey(), 300*time.Millisecond) }

@@ -144,6 +144,16 @@ func TestOneWrongClockDeletesNoDocument(t *testing.T) {
 		}
 		return nil
 	})
+	// A purge deletes what has expired, too.
+	leader.Must(http.StatusAccepted, http.MethodPost, "/v1/cluster/purge", wire.PurgeInput{}, nil)
+	proctest.Eventually(t, "the purge is done", func() error {
+		var purge wire.Purge
+		leader.Must(http.StatusOK, http.MethodGet, "/v1/cluster/purge", nil, &purge)
+		if purge.Status != wire.PurgeOK {
+			return fmt.Errorf("%+v", purge)
+		}
+		return nil
+	})
 	follower.Must(http.StatusOK, http.MethodGet, "/v1/collections/notes/docs/untouched", nil, nil)
 	follower.Must(http.StatusOK, http.MethodGet, "/v1/collections/notes/docs/patched", nil, nil)
 }

@@ -30,12 +30,9 @@ import (
 	"github.com/snipdb/snipdb/storage/teststep"
 )
 
-// The timers of the tests, instead of the defaults: a leader is found in a few
-// seconds, and a leader that waits half a second for the CPU or the disk stays
-// the leader. Most tests write without retries. A voter rejects candidates for
-// one to two heartbeat timeouts after it last heard the leader, and a rejected
-// candidate waits one to two election timeouts. Together that is at most three
-// election timeouts.
+// The timers of the tests, instead of the defaults: a silent leader is replaced within a second, and one that waits
+// half a second for the CPU or the disk stays the leader. Most tests write without retries. If the library's own timers
+// start the election, it takes at most three election timeouts.
 const (
 	Heartbeat = 800 * time.Millisecond
 	Election  = 2 * Heartbeat
