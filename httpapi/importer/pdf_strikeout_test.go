@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +20,18 @@ func TestStruckOutTextOfAPDFIsMarked(t *testing.T) {
 		part       = "Rent ~~400~~500 a month"
 		annotation = "/Annots[<</Type/Annot/Rect[72 698 168 708]/QuadPoints[72 708 168 708 72 698 168 698]/C[1 0 0]"
 	)
+	// These are shapes of Helvetica, in thousandths of an em.
+	const (
+		eyeOfE = "130 302 m 424 302 l 418 400 365 462 279 462 c 195 462 137 395 130 302 c h"
+		barOfH = "79 333 567 86 re"
+		hyphen = "44 232 245 90 re"
+		enDash = "0 240 556 73 re"
+		emDash = "0 240 1000 73 re"
+	)
+	// drawn returns a text of 10 points, with a shape of the glyph that begins at x.
+	drawn := func(text string, x float64, shape string) string {
+		return fmt.Sprintf("BT /F 10 Tf 72 700 Td (%s) Tj ET q 0.01 0 0 0.01 %g 700 cm 10 w %s Q", text, x, shape)
+	}
 	table := pdfColumnAt(72, "Part/Hose/Valve") + pdfColumnAt(200, "Price/2.10/9.00")
 	for _, c := range []struct{ name, entries, page, want string }{
 		{"a stroke", "", rentLine + "72 703 m 168 703 l S", all},
@@ -34,7 +47,18 @@ func TestStruckOutTextOfAPDFIsMarked(t *testing.T) {
 			"| Part | Price |⏎|-|-|⏎| ~~Hose~~ | ~~2.10~~ |⏎| Valve | 9.00 |"},
 		{"a divided word", "", pdfColumnAt(72, "It needs main-/tenance daily.") + "72 703 70 1 re 72 689 40 1 re f",
 			"~~It needs maintenance~~ daily."},
+		{"a narrow letter", "", "BT /F 10 Tf 72 700 Td (Vial) Tj ET 78.7 702.5 2.1 0.7 re f", "V~~i~~al"},
+		{"a hyphen", "", "BT /F 10 Tf 72 700 Td (e-mail) Tj ET 77.56 702.5 3.33 0.6 re f", "e~~-~~mail"},
+		{"a dash between words", "", `BT /F 10 Tf 72 700 Td (10 \261 20) Tj ET 72 703 m 106 703 l S`, "~~10 – 20~~"},
+		{"an outlined letter that is struck out", "", drawn("Rent", 79.22, eyeOfE+" S") + " 72 703 m 94 703 l S",
+			"~~Rent~~"},
 
+		{"an outlined letter", "", drawn("Rent", 79.22, eyeOfE+" S"), "Rent"},
+		{"a letter that is drawn as a shape", "", drawn("Rent", 79.22, eyeOfE+" f"), "Rent"},
+		{"a bar that is a contour of its own", "", drawn("Hose", 72, barOfH+" f"), "Hose"},
+		{"an outlined hyphen", "", drawn("3-5", 77.56, hyphen+" S"), "3-5"},
+		{"an outlined dash", "", drawn(`3\2615`, 77.56, enDash+" S"), "3–5"},
+		{"a dash that is drawn as a shape", "", drawn(`3 \320 5`, 80.34, emDash+" f"), "3 — 5"},
 		{"a hidden annotation", annotation + "/Subtype/StrikeOut/F 2>>]", rentLine, plain},
 		{"an annotation that underlines", annotation + "/Subtype/Underline/F 4>>]", rentLine, plain},
 		{"an annotation that highlights", annotation + "/Subtype/Highlight/F 4>>]", rentLine, plain},

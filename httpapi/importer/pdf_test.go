@@ -3,6 +3,7 @@ package importer
 import (
 	"fmt"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -128,6 +129,9 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 		{"numbers in words", at(72, "It took them all of twenty-/one days to sell about two-/thirds of the goods on "+
 			"site."),
 			"It took them all of twenty-one days to sell about two-thirds of the goods on site."},
+		{"short headers that are turned", at(72, "Part/Hose/Valve") + at(200, "/12/7") + at(280, "/3/40") +
+			"BT /F 11 Tf 0 1 -1 0 208 696 Tm (Yes) Tj 0 1 -1 0 288 696 Tm (No) Tj ET\n",
+			"| Part | Yes | No |⏎|-|-|-|⏎| Hose | 12 | 3 |⏎| Valve | 7 | 40 |"},
 		{"a list", at(72, "1./2.") + at(110, "Open it/Close it"), "1. Open it⏎2. Close it"},
 	} {
 		got := read(t, "f.pdf", pdfOf("Microsoft Word - Pumps", c.page), Options{})
@@ -135,6 +139,64 @@ func TestAPDFIsReadAsItIsLaidOut(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, want)
 		}
 	}
+}
+
+// pdfTableAt draws rows, whose cells "/" separates, downwards from a point.
+func pdfTableAt(x, y int, rows ...string) (page string) {
+	for r, row := range rows {
+		for c, cell := range strings.Split(row, "/") {
+			page += fmt.Sprintf("BT /F 10 Tf %d %d Td (%s) Tj ET\n", x+80*c, y-14*r, cell)
+		}
+	}
+	return page
+}
+
+func TestASidewaysTableKeepsItsPlainOrder(t *testing.T) {
+	needPDFToText(t)
+	turns := map[string]string{"to the left": "0 1 -1 0 595 0", "to the right": "0 -1 1 0 0 500"}
+	tables := map[string][]string{
+		"long values": {"Region/Orders/Returns/Revenue", "North/18,870/209/4,144", "South/2,303/98/9,631",
+			"East/452/3,298/204", "West/15,907/8/1,248", "Central/87,190/894/35", "Islands/64/1,945/22,469"},
+		"short values":         {"Region/Q1/Q2/Q3", "North/18/20/41", "South/23/9/96", "East/45/32/2", "West/15/8/12"},
+		"marks and currencies": {"State/Sign/Sum", "Connecticut/$/209", "Colorado/$/2,303", "Ohio/$/17"},
+	}
+	prose := strings.Repeat("The crane is tested each year by the maker who sends a report./", 5)
+	upright := pdfColumnAt(72, prose) + pdfTableAt(72, 800, "Part/No/Price", "Hose/7/13", "Valve/21/6")
+	const uprightTable = "| Part | No | Price |⏎|-|-|-|⏎| Hose | 7 | 13 |⏎| Valve | 21 | 6 |"
+	for turn, matrix := range turns {
+		for name, rows := range tables {
+			for _, beside := range []string{"", upright} {
+				file := pdfOf("", beside+"q "+matrix+" cm\n"+pdfTableAt(60, 400, rows...)+"Q\n")
+				got := read(t, "f.pdf", file, Options{})
+				if beside != "" && !strings.Contains(got, uprightTable) {
+					t.Errorf("%s, turned %s: the upright table is lost: %s", name, turn, got)
+				}
+				cells := strings.Split(strings.Join(rows, "/"), "/")
+				only := func(words []string) []string {
+					return slices.DeleteFunc(words, func(word string) bool { return !slices.Contains(cells, word) })
+				}
+				text, _, _ := strings.Cut(strings.Replace(got, uprightTable, "", 1), "|{")
+				_, text, _ = strings.Cut(text, "# Page 1")
+				words := strings.Fields(strings.ReplaceAll(text, "⏎", " "))
+				want := only(strings.Fields(plainTextOf(t, file)))
+				if strings.Contains(text, "|") || !slices.Equal(only(words), want) {
+					t.Errorf("%s, turned %s:\n got %s\nwant %s", name, turn, text, want)
+				}
+			}
+		}
+	}
+}
+
+// plainTextOf returns what pdftotext makes of a file.
+func plainTextOf(t *testing.T, file string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "pdftotext", "-", "-")
+	cmd.Stdin = strings.NewReader(file)
+	text, err := cmd.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 func TestTheHyphensOfAWordProcessorAreTyped(t *testing.T) {

@@ -7,6 +7,7 @@
 //	postscript.go  reading the glyphs and rules of each page from pdftops
 //	strikeout.go   finding the glyphs that a rule strikes out
 //	lines.go       reading the words and lines of each page from pdftotext, with their positions
+//	sideways.go    setting aside the lines that run up or down the page
 //	marks.go       joining exponents, marks and currency signs to the text beside them
 //	tables.go      finding tables by the white space between their columns
 //	hyphens.go     joining words that are divided at the end of a line

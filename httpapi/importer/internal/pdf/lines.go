@@ -185,7 +185,8 @@ func (l *layoutReader) addMarkedWord(gap, text string, format markup.RunFormat) 
 	if page := len(l.pages); page < len(l.struck) {
 		struck = l.struck[page].struckCharacters(l.word, utf8.RuneCountInString(text))
 	}
-	if len(struck) == 0 {
+	// A dash counts as struck out only together with other text.
+	if len(struck) == 0 || !l.endsStruck && onlyDashesAreStruck(text, struck) {
 		l.markedWords.Add(gap+text, format)
 		l.endsStruck = false
 		return
@@ -218,12 +219,18 @@ const softBreak = "\v"
 // pageText returns the lines of a page in reading order, with an empty line between its flows. A table stands where its
 // first line would.
 func pageText(lines []*pdfLine) string {
-	lines = joinCurrencies(joinMarks(lines))
-	findTables(lines, 0)
+	horizontal, sideways := byDirection(lines)
+	cells := joinMarks(horizontal)
+	if areLabels(sideways, cells) {
+		cells = append(cells, sideways...)
+	}
+	findTables(joinCurrencies(cells), 0)
 	var out strings.Builder
 	var last *pdfLine
 	for _, line := range lines {
 		switch {
+		case line.text == "": // it was joined to another line
+			continue
 		case line.table != nil && line.table.text == "": // it was written at its first line
 			continue
 		case last == nil:

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"slices"
 	"sort"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
@@ -33,6 +34,8 @@ const (
 	thickestStrike = 0.25
 	// maxOverhang is how far a line that fits a text may reach beyond it.
 	maxOverhang = 1.0
+	// maxShortfall is by how much a strike-out may be shorter than a glyph. The side bearings of a letter are wider.
+	maxShortfall = 0.05
 )
 
 // maxRulesAtGlyph bounds the rules at the height of one glyph. With more, it is the label of a hatched drawing.
@@ -154,6 +157,11 @@ func (d drawing) isStrikeOut(r rule, crossed []int) bool {
 	covered := 0.0
 	for _, i := range crossed {
 		g := d.glyphs[i]
+		// Text with an outline or another effect is also drawn as paths, and the eye of an "e" is as flat as a rule.
+		// But such a part of a glyph lies between its side bearings, while a strike-out spans the whole advance.
+		if r.right-r.left < g.right-g.left-maxShortfall*g.size {
+			return false
+		}
 		left = min(left, g.left)
 		right = max(right, g.right)
 		covered += g.right - g.left
@@ -195,4 +203,18 @@ func (s struckLines) struckCharacters(word box, characters int) []bool {
 		struck[i] = glyphs[i*len(glyphs)/characters] // a ligature is one glyph for several characters
 	}
 	return struck
+}
+
+// longDashes have no side bearings in many fonts, so their own outlines look like strike-outs.
+const longDashes = "‒–—―−─"
+
+// onlyDashesAreStruck reports whether a word has no struck-out character other than long dashes. struck is the result
+// of struckCharacters.
+func onlyDashesAreStruck(word string, struck []bool) bool {
+	for i, r := range []rune(word)[:len(struck)] {
+		if struck[i] && !strings.ContainsRune(longDashes, r) {
+			return false
+		}
+	}
+	return true
 }
