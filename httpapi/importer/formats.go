@@ -29,21 +29,22 @@ func (in *input) convertedRecord(format string, doc markup.Document) record {
 }
 
 func readWord(in *input, yield func(record) bool) error {
-	return in.readContainer("word", office.ReadWord, yield)
+	return in.readContainer("word", office.ReadWord, nil, yield)
 }
 
 func readPowerPoint(in *input, yield func(record) bool) error {
-	return in.readContainer("powerpoint", office.ReadPowerPoint, yield)
+	return in.readContainer("powerpoint", office.ReadPowerPoint, split.SlideSections, yield)
 }
 
 func readEPUB(in *input, yield func(record) bool) error {
 	read := func(c *office.Container) (markup.Document, error) { return office.ReadEPUB(c, in.Encoding) }
-	return in.readContainer("epub", read, yield)
+	return in.readContainer("epub", read, nil, yield)
 }
 
-// readContainer reads an Office or EPUB file that is one document.
+// readContainer reads an Office or EPUB file that is one document. sections is as in record.
 func (in *input) readContainer(
-	format string, read func(*office.Container) (markup.Document, error), yield func(record) bool,
+	format string, read func(*office.Container) (markup.Document, error),
+	sections func(string, split.Options) []split.Section, yield func(record) bool,
 ) error {
 	c, err := in.openContainer()
 	if err != nil {
@@ -53,7 +54,9 @@ func (in *input) readContainer(
 	if err != nil {
 		return err
 	}
-	yield(in.convertedRecord(format, doc))
+	rec := in.convertedRecord(format, doc)
+	rec.sections = sections
+	yield(rec)
 	return nil
 }
 

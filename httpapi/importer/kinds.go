@@ -36,7 +36,7 @@ type kind struct {
 
 // kinds lists the supported formats, in the order in which detection tries them.
 var kinds = []kind{
-	{name: "pdf", extensions: []string{".pdf"}, read: readPDF, whole: true, version: 2},
+	{name: "pdf", extensions: []string{".pdf"}, read: readPDF, whole: true, version: 3},
 	{name: "json", extensions: []string{".json", ".ndjson", ".jsonl", ".geojson"}, read: readJSON,
 		begins: func(_ *input, head []byte) bool { return beginsJSON(head) }},
 	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true, version: 2,
@@ -54,7 +54,7 @@ var kinds = []kind{
 		whole: true, zipped: true, version: 1},
 	{name: "excel", extensions: []string{".xlsx", ".xlsm", ".xltx"}, read: readExcel, zipped: true},
 	{name: "powerpoint", extensions: []string{".pptx", ".pptm", ".ppsx", ".potx"}, read: readPowerPoint,
-		whole: true, zipped: true, version: 1},
+		whole: true, zipped: true, version: 2},
 	{name: "epub", extensions: []string{".epub"}, read: readEPUB, whole: true, zipped: true, version: 2},
 	{name: "parquet", extensions: []string{".parquet", ".pq"}, read: readParquet},
 }

@@ -15,7 +15,8 @@ type slideReader struct {
 	layouts map[string]*slideLayout // by part, also the masters
 }
 
-// ReadPowerPoint reads the slides in the order in which they are shown, each under a heading with its number.
+// ReadPowerPoint reads the slides in the order in which they are shown, each under a heading with its number. A line
+// with a form feed follows each slide.
 func ReadPowerPoint(c *Container) (markup.Document, error) {
 	r := &slideReader{officeWriter{Container: c}, map[string]*slideLayout{}}
 	main := c.mainPart()
@@ -59,6 +60,7 @@ func (r *slideReader) slide(number int, part string) (title string) {
 			r.add(notes.blocks(root))
 		}
 	}
+	r.write("\f")
 	r.countMedia(links)
 	r.remarks.LeaveOut("slides' comments", len(r.linked(links, "comments")))
 	return title

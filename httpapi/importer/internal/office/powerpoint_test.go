@@ -2,6 +2,7 @@ package office_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	. "github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
@@ -85,5 +86,54 @@ func TestSlidesAreStoredAsTheyAreShown(t *testing.T) {
 		if got := shownText(t, "f.pptx", deckParts(c.slide)); got != c.want {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
 		}
+	}
+}
+
+// deckOf returns the parts of a presentation whose slides have these shapes.
+func deckOf(slides ...string) []string {
+	parts := []string{"[Content_Types].xml", "<Types/>"}
+	var ids strings.Builder
+	var links []string
+	for i, shapes := range slides {
+		name := fmt.Sprint(i+1, ".xml")
+		parts = append(parts, "ppt/"+name, "<p:sld>"+shapes+"</p:sld>")
+		fmt.Fprintf(&ids, `<p:sldId r:id="r%d"/>`, i+1)
+		links = append(links, "slide", name)
+	}
+	return append(parts, "ppt/presentation.xml", "<p:presentation>"+ids.String()+"</p:presentation>",
+		"ppt/_rels/presentation.xml.rels", Relationships(links...))
+}
+
+func TestEachSlideWithTextHasSnippetsOfItsOwn(t *testing.T) {
+	title := func(text string) string { return shape("title", text) }
+	body := func(text string) string { return shape("body", text) }
+	const emptyTable = "<p:graphicFrame><a:tbl><a:tr><a:tc/></a:tr></a:tbl></p:graphicFrame>"
+	nested := strings.Repeat("- ", 40) + "deep"
+	for _, c := range []struct {
+		name   string
+		slides []string
+		want   string
+	}{
+		{"titles alone", []string{title("Year"), title("Costs") + body("rent"), title("Sales: up"), title("# sold")},
+			`# Slide 1⏎⏎Year¶# Slide 2: Costs⏎⏎rent¶# Slide 3⏎⏎Sales: up¶# Slide 4⏎⏎\# sold`},
+		{"shapes without words", []string{body("rent"), title("Sales") + emptyTable, title("End") + body("***")},
+			"# Slide 1⏎⏎rent¶# Slide 2⏎⏎Sales¶# Slide 3⏎⏎End"},
+		{"empty slides", []string{"", body("rent"), "", body("wages")}, "# Slide 2⏎⏎rent¶# Slide 4⏎⏎wages"},
+		{"only empty slides", []string{"", ""}, "Slide 1⏎⏎Slide 2"},
+		{"a text that is too intricate for Markdown", []string{body(nested), body("rent"), title("End")},
+			"# Slide 1⏎⏎" + nested + "¶# Slide 2⏎⏎rent¶# Slide 3⏎⏎End"},
+	} {
+		if got := shownText(t, "f.pptx", deckOf(c.slides...)); got != c.want {
+			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)
+		}
+	}
+}
+
+func TestASlideAboutSVGKeepsTheSlidesAfterIt(t *testing.T) {
+	deck := deckOf(shape("body", "Open it with &lt;svg width&gt;"), shape("body", strings.Repeat("Draw. ", 200)),
+		shape("body", "Close it with &lt;/svg&gt;"))
+	got := shownText(t, "f.pptx", deck)
+	if !strings.Contains(got, "¶# Slide 2⏎⏎Draw.") || !strings.Contains(got, "¶# Slide 3⏎⏎Close it") {
+		t.Errorf("got %s", got)
 	}
 }

@@ -13,11 +13,17 @@ const minPicture = 64
 // dataURL matches the beginning of a data: URL, up to the comma before its data.
 var dataURL = regexp.MustCompile(`^data:[a-z]+/[\w.+-]+(;[\w=.+-]+)*,`)
 
-// WithoutPictures replaces embedded pictures with "…", and returns how many there were.
-func WithoutPictures(text string) (string, int) {
-	text, drawings := withoutSVG(text)
-	text, urls := withoutDataURLs(text)
-	return text, drawings + urls
+// WithoutPictures replaces embedded pictures with "…", and returns how many there were. No picture reaches across a
+// form feed, because removing that would give the later pages or slides wrong numbers.
+func WithoutPictures(text string) (_ string, pictures int) {
+	pages := strings.Split(text, "\f")
+	for i, page := range pages {
+		page, drawings := withoutSVG(page)
+		page, urls := withoutDataURLs(page)
+		pages[i] = page
+		pictures += drawings + urls
+	}
+	return strings.Join(pages, "\f"), pictures
 }
 
 // minSVG is the length of the shortest SVG element that is removed. A shorter one may be an example.

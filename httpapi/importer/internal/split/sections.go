@@ -8,6 +8,8 @@ import (
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/parser"
 	gtext "github.com/yuin/goldmark/text"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
 )
 
 // maxMarkdownNesting is the deepest nesting of lists and quotations that is parsed. The parser's time grows with the
@@ -233,6 +235,38 @@ func PageSections(text string, _ Options) (sections []Section) {
 		if len(blocks) > 0 {
 			sections = append(sections, Section{path: []string{"Page " + strconv.Itoa(i+1)}, level: 1, blocks: blocks})
 		}
+	}
+	return sections
+}
+
+// SlideSections divides a presentation, in which a line with a form feed follows each slide. A slide is Markdown that
+// begins with a heading such as "# Slide 3: Costs". No section has text of two slides, because a snippet is cited by
+// the number in its heading.
+func SlideSections(text string, _ Options) (sections []Section) {
+	const slideEnd = "\f\n"
+	text = Tidy(text)
+	isPlain := tooIntricate(text) // ask once for all slides, whose syntax trees stay in memory together
+	for slide := range strings.SplitSeq(text, slideEnd) {
+		heading, body, _ := strings.Cut(strings.TrimLeft(slide, "# \n"), "\n")
+		var blocks []block
+		if isPlain {
+			blocks = paragraphs(body)
+		} else {
+			for _, span := range children(markdownParser.Parse(gtext.NewReader([]byte(body))), body, 0, len(body)) {
+				blocks = append(blocks, span.blocks(body)...)
+			}
+		}
+		if len(blocks) == 0 { // no snippet is only a heading, so the title becomes the text
+			var title string
+			heading, title, _ = strings.Cut(heading, ": ")
+			blocks = paragraphs(markup.Literal(title))
+		}
+		if len(blocks) > 0 {
+			sections = append(sections, Section{path: []string{heading}, level: 1, blocks: blocks})
+		}
+	}
+	if len(sections) == 0 { // no slide has text, but a document needs a snippet
+		return MarkdownSections(strings.ReplaceAll(text, slideEnd, ""))
 	}
 	return sections
 }

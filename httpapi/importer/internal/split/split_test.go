@@ -85,3 +85,14 @@ func TestSnippetsFitTheWindowWithTheTitle(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovingPicturesKeepsThePageNumbers(t *testing.T) {
+	data := strings.Repeat("x", minSVG)
+	for _, first := range []string{"<svg " + data + "\f</svg>", "data:image/svg+xml," + data + "\frest"} {
+		text, _ := WithoutPictures(first + "\fcrane")
+		snippets := Options{}.Snippets(PageSections(text, Options{}))
+		if last := snippets[len(snippets)-1]; last != "# Page 3\n\ncrane" {
+			t.Errorf("after %.20q, the last snippet is %q", first, last)
+		}
+	}
+}
