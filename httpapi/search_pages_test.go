@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +51,46 @@ func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
 			if len(got) != 1 || got[0].Page != c.page || got[0].Slide != c.slide {
 				t.Errorf("%s%s: got %+v, want page %d and slide %d", id, route, got, c.page, c.slide)
 			}
+		}
+	}
+}
+
+func TestTheMetadataOfAnUploadKeepsItsPagesAndSlides(t *testing.T) {
+	n := startNode(t, nil)
+	const pages, slides = `["# Page 1\n\nhook","# Page 3\n\ncrane"]`, `["# Slide 1\n\nhook","# Slide 3\n\ncrane"]`
+	for i, c := range []struct {
+		content, own, given, stored string
+		page, slide                 int
+	}{
+		{pages, `{"format": "pdf"}`, `{"format":"manual"}`, `{"_snipdb_format":"pdf","format":"manual"}`, 3, 0},
+		{pages, `{"format":"pdf"}`, `{"format":null}`, `{"_snipdb_format":"pdf","format":null}`, 3, 0},
+		{slides, `{"format":"powerpoint"}`, `{"format":"pdf"}`, `{"_snipdb_format":"powerpoint","format":"pdf"}`, 0, 3},
+		// The caller has copied the metadata of another upload.
+		{slides, `{"format":"powerpoint"}`, `{"_snipdb_format":"pdf"}`,
+			`{"_snipdb_format":"powerpoint","format":"powerpoint"}`, 0, 3},
+		// The file is the export of such an upload.
+		{pages, `{"_snipdb_format":"pdf","format":"manual"}`, `{"format":"book"}`,
+			`{"_snipdb_format":"pdf","format":"book"}`, 3, 0},
+		{pages, `{"format":"pdf"}`, `{"format":"pdf","n":1}`, `{"format":"pdf","n":1}`, 3, 0},
+		{pages, `{"format":"markdown"}`, `{"format":"manual"}`, `{"format":"manual"}`, 0, 0},
+		{pages, `{"format":"markdown"}`, `{"format":"pdf"}`, `{"format":"pdf"}`, 3, 0},
+	} {
+		collection := fmt.Sprint("/v1/collections/c", i)
+		n.want(t, 200, nil, "POST", collection+"/files?name=f.jsonl&metadata="+url.QueryEscape(c.given),
+			fmt.Sprintf(`{"id":"a","content":%s,"metadata":%s}`, c.content, c.own))
+		var found wire.SearchResult
+		n.want(t, 200, &found, "POST", collection+"/search", `{"text":"crane","neighbors":1}`)
+		hit := found.Hits[0]
+		if hit.Page != c.page || hit.Slide != c.slide || string(hit.Metadata) != c.stored {
+			t.Errorf("%s with %s: got page %d, slide %d and %s", c.own, c.given, hit.Page, hit.Slide, hit.Metadata)
+		}
+		if before := hit.Before[0]; before.Page != min(c.page, 1) || before.Slide != min(c.slide, 1) {
+			t.Errorf("%s with %s: the neighbour is %+v", c.own, c.given, before)
+		}
+		var recalled wire.RecallResult
+		n.want(t, 200, &recalled, "POST", collection+"/recall", `{"text":"crane"}`)
+		if fact := recalled.Facts[0]; fact.Page != c.page || fact.Slide != c.slide {
+			t.Errorf("%s with %s: the fact is %+v", c.own, c.given, fact)
 		}
 	}
 }

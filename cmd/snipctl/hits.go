@@ -254,8 +254,10 @@ func closeStyles(rows []string) []string {
 // hitSource is what an import has written into the metadata of a hit.
 type hitSource struct {
 	Format string `json:"format"`
-	Path   string `json:"path"`
-	Import struct {
+	// FileFormat is snippet.FileFormatField. sourceOf copies it to Format.
+	FileFormat string `json:"_snipdb_format"`
+	Path       string `json:"path"`
+	Import     struct {
 		File  string `json:"file"`
 		Lines string `json:"lines"`
 	} `json:"_import"`
@@ -263,6 +265,7 @@ type hitSource struct {
 
 func sourceOf(hit *wire.Hit) (source hitSource) {
 	_ = json.Unmarshal(hit.Metadata, &source) // users' fields of these names may have other types, and are skipped
+	source.Format = cmp.Or(source.FileFormat, source.Format)
 	return source
 }
 

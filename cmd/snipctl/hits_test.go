@@ -61,6 +61,9 @@ ops/backup.md:71  relevance 0.80
 			wire.Hit{ID: "spec.pdf", Index: 9, Title: "The spec", Content: "# Page 14\n\n# of `units`",
 				Highlights: found("units")},
 			`{"format":"pdf"}`, "\nspec.pdf, page 14  relevance 0.80\n  The spec\n  # of `[units]`"},
+		"a PDF whose upload has replaced its format": {
+			wire.Hit{ID: "a.pdf", Page: 4, Content: "# Page 4\n\n# of units"},
+			`{"_snipdb_format":"pdf","format":"manual"}`, "\na.pdf, page 4  relevance 0.80\n  # of units"},
 		"a page without its heading": {
 			wire.Hit{ID: "a.pdf", Index: 9, Page: 4, Content: "rest"}, `{}`, "\na.pdf, page 4  relevance 0.80\n  rest"},
 		"a slide with neighbours": {

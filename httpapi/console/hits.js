@@ -78,7 +78,8 @@ function wordSplitter(hit) {
  */
 function read({ content, metadata }) {
   const [first = "", path = ""] = /^#{1,6} +(\S.*)\n\n(?=[^])/.exec(content) ?? [];
-  const page = metadata?.format === "pdf" ? /^Page (\d+)$/.exec(path)?.[1] : undefined;
+  const format = metadata?._snipdb_format ?? metadata?.format;
+  const page = format === "pdf" ? /^Page (\d+)$/.exec(path)?.[1] : undefined;
   return { page, headings: path && !page ? path.split(" > ") : [], text: content.slice(first.length) };
 }
 

@@ -30,7 +30,7 @@ const item = /^ {0,3}(?:[-*+]|(\d{1,9})[.)]) {1,4}(?=\S)/;
 const plainFormats = new Set(["text", "code", "pdf", "mail"]);
 
 /** Whether the snippets of a document may be Markdown. @param {Record<string, unknown> | undefined} metadata */
-export const mayBeMarkdown = (metadata) => !plainFormats.has(String(metadata?.format));
+export const mayBeMarkdown = (metadata) => !plainFormats.has(String(metadata?._snipdb_format ?? metadata?.format));
 
 /** Returns the top-level blocks of a text. @param {string} text @param {Show} [show] @returns {Block[]} */
 export function markdown(text, show = (plain) => plain) {

@@ -15,6 +15,10 @@ const (
 	formatSlides = `"powerpoint"`
 )
 
+// FileFormatField is the metadata field that keeps the format of a file with pages or slides, if the caller of an
+// upload has given "format" a value of its own.
+const FileFormatField = "_snipdb_format"
+
 // Place is where a snippet stands in its file. At most one of the numbers is set, and both count from 1.
 type Place struct{ Page, Slide int }
 
@@ -33,7 +37,22 @@ type Paging struct{ hasPages, hasSlides bool }
 
 // PagingOf returns the Paging of a document. metadata is the document's metadata, in canonical form.
 func PagingOf(metadata []byte) Paging {
-	return Paging{hasPages: hasFormat(metadata, formatPDF), hasSlides: hasFormat(metadata, formatSlides)}
+	// The substring search is much faster than parsing, and rules out nearly all other documents.
+	if !bytes.Contains(metadata, []byte(formatPDF)) && !bytes.Contains(metadata, []byte(formatSlides)) {
+		return Paging{}
+	}
+	for name, value := range objectFields(metadata) { // they are sorted, so FileFormatField comes first
+		if string(name) == `"`+FileFormatField+`"` || string(name) == `"format"` {
+			return Paging{hasPages: string(value) == formatPDF, hasSlides: string(value) == formatSlides}
+		}
+	}
+	return Paging{}
+}
+
+// HasPaging reports whether the files of a format have pages or slides.
+func HasPaging(format string) bool {
+	quoted := `"` + format + `"`
+	return quoted == formatPDF || quoted == formatSlides
 }
 
 // PlaceOf returns the page or slide that a snippet's heading names, or the zero Place.
@@ -50,11 +69,6 @@ func (p Paging) PlaceOf(content string) Place {
 // HasPlaces reports whether the document is an imported file with pages or slides.
 func (d *Document) HasPlaces() bool {
 	return PagingOf(d.Metadata) != Paging{} && member(d.Metadata, []byte(`"path"`)) != nil
-}
-
-func hasFormat(metadata []byte, format string) bool {
-	// The substring search is much faster than parsing, and rules out nearly all other documents.
-	return bytes.Contains(metadata, []byte(format)) && string(member(metadata, []byte(`"format"`))) == format
 }
 
 // headingNumber returns the number between a text's prefix and the first of the terminators, or 0.

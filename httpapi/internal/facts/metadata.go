@@ -7,6 +7,8 @@ import (
 	"math"
 	"reflect"
 	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // The fields of the metadata that remember sets.
@@ -33,7 +35,7 @@ var (
 	// sync of that file would delete that document as stale.
 	originFields = []string{"_import", "_upload", "_upload_by"}
 	// fileFields describe an imported file. Other documents may have fields of their own with these names.
-	fileFields = []string{"path", "format", "converted_from"}
+	fileFields = []string{"path", "format", "converted_from", snippet.FileFormatField}
 )
 
 // fields is decoded metadata. Its numbers are json.Numbers, which keep their digits.

@@ -38,9 +38,23 @@ func (u *upload) overlay(doc *importer.Document) {
 	maps.Copy(merged, own)
 	u.givenPaths.deleteFrom(merged, trieRoot, 1)
 	maps.Copy(merged, f.Metadata)
+	// The request's "format" wins like any other field, but hits must not lose their page or slide by that.
+	if format := fileFormat(own); snippet.HasPaging(format) && fileFormat(merged) != format {
+		merged[snippet.FileFormatField] = reencode(format)
+	}
 	encoded := reencode(merged)
 	doc.Bytes += int64(len(encoded) - len(doc.First.Metadata))
 	doc.First.Metadata = encoded
+}
+
+// fileFormat returns the format from which snippet.PagingOf will tell whether a document has pages, or "".
+func fileFormat(metadata map[string]json.RawMessage) (format string) {
+	value, isKept := metadata[snippet.FileFormatField]
+	if !isKept {
+		value = metadata["format"]
+	}
+	_ = json.Unmarshal(value, &format) // anything but a string names no format
+	return format
 }
 
 // pathTrie is a trie of filter paths, split at their dots. It finds the paths that match a field in one pass over the
