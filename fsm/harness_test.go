@@ -101,8 +101,13 @@ func newMachine(tb testing.TB) *machine {
 
 func (m *machine) open() {
 	m.tb.Helper()
-	var err error
-	m.store, err = storage.OpenStore(filepath.Join(m.dir, "state"), m.options, m.shared)
+	dir := filepath.Join(m.dir, "state")
+	openStore := storage.OpenStore
+	_, err := os.Stat(dir)
+	if errors.Is(err, os.ErrNotExist) {
+		openStore = openEmptyStore
+	}
+	m.store, err = openStore(dir, m.options, m.shared)
 	must(m.tb, err)
 	m.snaps, err = snapshot.NewStore(filepath.Join(m.dir, "snapshots"), snapshot.Options{})
 	must(m.tb, err)

@@ -63,7 +63,7 @@ func newBackend(tb testing.TB) *backend {
 		tb.Fatal(err)
 	}
 	dir := tb.TempDir()
-	store, err := storage.OpenStore(filepath.Join(dir, "state"), storage.Options{Profile: storage.Small}, memory)
+	store, err := openEmptyStore(filepath.Join(dir, "state"), storage.Options{Profile: storage.Small}, memory)
 	if err != nil {
 		tb.Fatal(err)
 	}

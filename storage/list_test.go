@@ -22,19 +22,17 @@ import (
 //test:long
 func TestEachDocumentIsListedOnce(t *testing.T) {
 	t.Parallel()
-	o := small()
-	shared := newShared(t, o)
+	db := openDB(t, t.TempDir(), small())
+	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
-		db, err := Open(t.TempDir(), o, shared)
-		noErr(rt, err)
-		defer func() { noErr(rt, db.Close()) }()
+		run++ // each run has a collection of its own
 		var c *snippet.Collection
 		docs := map[string]snippet.Document{}
 		owners := []snippet.Owner{{}, {Type: "a", ID: "x"}, {Type: "a", ID: "xy"}}
 		write := func(id string, o snippet.Owner, lang string) {
 			commit(t, db, func(b *Batch) {
 				if c == nil {
-					c = newCollection(t, b, "c")
+					c = newCollection(t, b, fmt.Sprint("c", run))
 				}
 				c.LastOrdinal++
 				d := snippet.Document{

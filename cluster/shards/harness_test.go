@@ -170,8 +170,7 @@ func (n *node) start(begin func(n *node)) {
 	memory, err := storageMemory()
 	must(tb, err)
 	dir := tb.TempDir()
-	store, err := storage.OpenStore(
-		filepath.Join(dir, "state"), storage.Options{Profile: storage.Small}, memory)
+	store, err := openEmptyStore(filepath.Join(dir, "state"), storage.Options{Profile: storage.Small}, memory)
 	must(tb, err)
 	snapshots, err := snapshot.NewStore(filepath.Join(dir, "snapshots"), snapshot.Options{})
 	must(tb, err)
