@@ -167,12 +167,16 @@ lint-and-test: setup ## lint, test and test-full with one summary, as in CI
 $(LINT_STEPS) $(ALL_TEST_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
 $(ALL_TEST_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
+# Where the linker gold is installed, it links the tests: it is quicker than the default one with RocksDB's archive.
+# Package storage keeps the server's linker, because it tests functions that the linker wraps (see storage/native.go).
+TEST_LINKER := $(if $(shell command -v ld.gold),-ldflags=-extldflags=-fuse-ld=gold -ldflags=./storage=)
+
 # CACHED runs `go test` and reports the skipped tests. It turns vet off, because lint-vet runs vet. GOTEST is the same
 # command, but always bypasses Go's test cache. CACHED bypasses the cache only in CI, or if a RAPID_* variable differs
 # from our default. The property-testing library rapid reads these variables before Go starts to record a test's inputs,
 # so Go would reuse a result that was cached with different settings.
 OTHER_INPUTS := $(filter-out 1,$(RAPID_SEED))$(filter-out RAPID_SEED,$(filter RAPID_%,$(.VARIABLES)))
-CACHED := go run ./cmd/internal/test/gotest -vet=off -timeout 15m $(if $(CI)$(OTHER_INPUTS),-count 1)
+CACHED := go run ./cmd/internal/test/gotest -vet=off $(TEST_LINKER) -timeout 15m $(if $(CI)$(OTHER_INPUTS),-count 1)
 GOTEST := $(CACHED) -count 1
 
 HARNESSES := ./cmd/internal/test

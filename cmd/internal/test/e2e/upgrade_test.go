@@ -84,8 +84,8 @@ func buildNext(t *testing.T) string {
 		t.Fatal(err)
 	}
 	binary := filepath.Join(dir, "snipdb")
-	args := append([]string{"build", overlay, "-ldflags=-X main.version=v9.8.7", "-o", binary}, proctest.BuildFlags()...)
-	output(t, nil, "go", append(args, "github.com/snipdb/snipdb/cmd/snipdb")...)
+	args := append([]string{"build", overlay, "-o", binary}, proctest.BuildFlags()...)
+	output(t, nil, "go", append(args, "-ldflags=-s -X main.version=v9.8.7", "github.com/snipdb/snipdb/cmd/snipdb")...)
 	return binary
 }
 

@@ -116,9 +116,12 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 
 // BuildFlags returns the Makefile's flags for the go command, with additional build tags. A test that builds
 // something with other flags compiles all dependencies again, which takes minutes.
+//
+// The linker's -s leaves out what only debuggers read, which halves the time of a link. Stack traces still have their
+// names. Only the last -ldflags of a command counts, so a caller that adds its own repeats the -s.
 func BuildFlags(tags ...string) []string {
 	tags = append([]string{"netgo", "osusergo", "nomsgpack"}, tags...)
-	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ",")}
+	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ","), "-ldflags=-s"}
 }
 
 // SkipSecondBuild is for tests that compile programs with BuildFlags. It skips the test under a plain `go test`, which

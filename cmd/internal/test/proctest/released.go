@@ -31,7 +31,7 @@ func ReleasedProgram(tb testing.TB, name, release string) string {
 	defer built.mu.Unlock()
 	key := name + "-" + strings.ReplaceAll(release, "/", "-")
 	if built.paths[key] == "" {
-		path, err := build(key, name, nil, Checkout(tb, release), "-ldflags=-X main.version="+release)
+		path, err := build(key, name, nil, Checkout(tb, release), "-ldflags=-s -X main.version="+release)
 		if err != nil {
 			tb.Fatal(err)
 		}
