@@ -181,7 +181,7 @@ func newTerminal(t *testing.T, urls []string) *terminal {
 		pairs = append(pairs, fmt.Sprintf("http://127.0.0.1:%d", 8001+i), u)
 	}
 	env := append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "SNIPCTL_ENDPOINTS="+strings.Join(urls, ","),
-		"PYTHONPATH="+filepath.Join(root, "httpapi/clients/python/src"), "PYTHONDONTWRITEBYTECODE=1")
+		"PYTHONPATH="+filepath.Join(root, "httpapi/clients/python/src"), cacheBytecode)
 	return &terminal{t: t, dir: dir, env: env, addresses: strings.NewReplacer(pairs...), question: "When can I go home?"}
 }
 

@@ -21,14 +21,19 @@ const (
 	packageSource = "../../../../deploy/package"
 )
 
-// pythonCommand returns a command with the addresses of the nodes in its environment. It writes no caches.
+// cacheBytecode, in Python's environment, lets it keep compiled modules even if the user has turned that off. Otherwise
+// each start would compile the client again, and pytest its plugins too. git ignores the folders __pycache__.
+const cacheBytecode = "PYTHONDONTWRITEBYTECODE="
+
+// pythonCommand returns a command with the addresses of the nodes in its environment.
 func pythonCommand(t *testing.T, c *proctest.Cluster, dir string, command ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = dir
 	cmd.WaitDelay = time.Second
-	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "PIP_DISABLE_PIP_VERSION_CHECK=1")
+	// By default, pip compiles all modules that it installs, although a test imports few of them.
+	cmd.Env = append(os.Environ(), cacheBytecode, "PIP_COMPILE=0", "PIP_DISABLE_PIP_VERSION_CHECK=1")
 	if c != nil {
 		cmd.Env = append(cmd.Env, "SNIPDB_ENDPOINTS="+strings.Join(proctest.URLs(c.Nodes), ","))
 	}

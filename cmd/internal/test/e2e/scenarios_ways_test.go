@@ -139,7 +139,7 @@ func startStorer(t *testing.T, dir string, command ...string) func(storeRequest)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1", "PYTHONPATH=src")
+	cmd.Env = append(os.Environ(), cacheBytecode, "PYTHONPATH=src")
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {

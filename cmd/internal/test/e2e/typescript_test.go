@@ -62,10 +62,14 @@ func installTypeScriptClient(t *testing.T, client *apitest.Program, c *proctest.
 	client.Run(t, "npm", "pack", "--pack-destination", user.Dir)
 	const install = "npm install --offline --no-audit --no-fund "
 	user.Run(t, "sh", "-c", install+"snipdb-*.tgz")
-	user.Run(t, tsc, "--strict", "--target", "es2022", "--module", "nodenext", "agent.ts")
+	compile := func(module, file string) {
+		// tsc checks the client's declarations, but not those that come with tsc itself.
+		user.Run(t, tsc, "--strict", "--skipDefaultLibCheck", "--target", "es2022", "--module", module, file)
+	}
+	compile("nodenext", "agent.ts")
 	user.Run(t, "sh", "-c", `node agent.js >output && grep '^coffee Ana drinks her coffee' output`)
 	user.Run(t, "sh", "-c", "(head -n 1 agent.ts; echo 'new Snipdb({ endpoints: \"x\" })') >required.cts")
-	user.Run(t, tsc, "--strict", "--target", "es2022", "--module", "node16", "required.cts")
+	compile("node16", "required.cts")
 	user.Run(t, "node", "required.cjs")
 
 	t.Run("from a repository", func(t *testing.T) {
