@@ -82,7 +82,11 @@ func TestNamedPagesExist(t *testing.T) {
 			!strings.Contains(name, "/node_modules/")
 	})
 	for _, file := range append(files, "Makefile") {
-		for _, m := range pagePath.FindAllStringSubmatch(read(t, file), -1) {
+		text := read(t, file)
+		if !strings.Contains(text, ".md") { // true of most files, and much quicker than the regular expression
+			continue
+		}
+		for _, m := range pagePath.FindAllStringSubmatch(text, -1) {
 			checkLink(t, file, link{m[1], m[2]})
 			if slices.Contains(forwardingPages, m[1]) {
 				t.Errorf("%s refers to %s, which has moved to deploy/manual", file, m[1])
