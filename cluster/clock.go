@@ -40,8 +40,8 @@ type majorityClock struct {
 	mu sync.Mutex // guards the fields below
 	// atOrigin has what the other voters' clocks showed at origin, in Unix milliseconds.
 	atOrigin map[raft.ServerID]int64
-	// reachedMs is a time that the cluster had already reached, carried back to origin: the majority's time before the
-	// last report, or the log's last timestamp.
+	// reachedMs is a time that the cluster had already reached, carried back to origin: the last one on which a
+	// majority has agreed with this node, or the log's last timestamp.
 	reachedMs int64
 }
 
@@ -121,14 +121,21 @@ func (c *majorityClock) updateBounds() {
 			reports = append(reports, ms)
 		}
 	}
-	if before := c.bounds.Load(); before != nil {
-		c.reachedMs = max(c.reachedMs, before.majorityMs(c.backToOrigin(c.wall().UnixMilli())))
+	ownMs := c.backToOrigin(c.wall().UnixMilli())
+	agreeing := 1
+	for _, ms := range reports {
+		if max(ms-ownMs, ownMs-ms) <= clockTolerance.Milliseconds() {
+			agreeing++
+		}
+	}
+	if agreeing > (len(others)+1)/2 {
+		c.reachedMs = ownMs
 	}
 	b := boundsOf(reports, len(others), votes)
 	if b != nil && b.earliestMs == math.MinInt64 {
-		// With so few reports, a single clock that is behind would decide. Then the earlier time is still the safe one,
-		// but it must not date writes before those that the cluster has made already.
-		b.latestMs = max(b.latestMs, c.reachedMs)
+		// With so few reports, any single clock that is behind would decide. It must not date writes before those that
+		// the cluster has made already, so the time that was reached counts as a further clock.
+		b.earliestMs, b.latestMs = min(b.latestMs, c.reachedMs), max(b.latestMs, c.reachedMs)
 	}
 	c.bounds.Store(b)
 	if b != nil {

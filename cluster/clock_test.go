@@ -84,8 +84,7 @@ func TestALeaderWhoseClockJumpsDeletesNothingEarly(t *testing.T) {
 	c.three()
 	leader := c.leader()
 	waitFor(t, "it knows both other clocks", func() bool {
-		b := leader.clock.bounds.Load()
-		return b != nil && b.earliestMs != math.MinInt64
+		return len(leader.roster.progress(t.Context(), leader.replica.otherVoters())) == 2
 	})
 	for _, jump := range []time.Duration{fortyDays, -fortyDays} {
 		c.offsets[leader.id].Store(int64(jump))
@@ -145,7 +144,7 @@ func TestATieOfTwoClocksDatesNothingBack(t *testing.T) {
 	for _, wrong := range []struct {
 		node   *testNode
 		offset time.Duration
-	}{{follower, -fortyDays}, {leader, fortyDays}} {
+	}{{follower, -fortyDays}, {follower, fortyDays}, {leader, -fortyDays}, {leader, fortyDays}} {
 		c.offsets[wrong.node.id].Store(int64(wrong.offset))
 		waitFor(t, "the follower reports", func() bool {
 			return len(leader.roster.progress(t.Context(), leader.replica.otherVoters())) == 1

@@ -15,7 +15,7 @@ const (
 
 // removeExpired deletes expired documents if expiryInterval has passed since lastCheck, and then updates lastCheck.
 func (l *leadership) removeExpired(ctx context.Context, lastCheck *time.Time) {
-	if l.expired == nil || time.Since(*lastCheck) < expiryInterval {
+	if l.expired == nil || !l.clock.compared.Load() || time.Since(*lastCheck) < expiryInterval {
 		return
 	}
 	*lastCheck = time.Now()

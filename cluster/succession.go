@@ -46,7 +46,7 @@ type candidacy struct {
 	LastIndex uint64 `json:"last_index"`
 	// Handicap is 0 for a follower that could take writes at once, and higher for one that would make a worse leader.
 	Handicap int `json:"handicap,omitempty"`
-	// Stands means that the follower has started the election. With five voters, a better one may notice the loss only
+	// Stands means that the follower starts the election. With five voters, a better one may notice the loss only
 	// afterwards, and must not split the vote.
 	Stands bool `json:"stands,omitempty"`
 }
@@ -106,19 +106,31 @@ func (s *succession) look(ctx context.Context) (pause time.Duration) {
 		return successionPoll
 	}
 	own := s.ownCandidacy(term)
-	if !s.replica.silence.noteLoss(silence, own) || !s.isSuccessor(ctx, leader, own) {
+	if !s.replica.silence.noteLoss(silence, own) {
 		return successionPoll
+	}
+	successor, allLost := s.isSuccessor(ctx, leader, own)
+	if !successor {
+		return successionPoll
+	}
+	standing := *own
+	standing.Stands = true
+	if !allLost {
+		// A better voter may notice the loss at this very moment. Announce first and ask again, as in Dekker's algorithm:
+		// then either this node sees that voter's candidacy, or that voter sees the announcement.
+		s.replica.silence.noteLoss(silence, &standing)
+		successor, _ = s.isSuccessor(ctx, leader, own)
 	}
 	// Asking took time. Check again, because the library obeys TimeoutNow in any term, even as the leader. It forgets
 	// the leader as soon as its own timer fires, or another candidate's request arrives.
-	standing := *own
-	standing.Stands = true
 	now, _ := s.replica.otherLeader()
-	if now == leader && s.replica.term() == term && s.replica.silence.noteLoss(silence, &standing) {
-		s.stoodIn = term
-		s.log.Warn("a majority has lost the leader: this node stands for election", "leader", leader, "term", term)
-		s.replica.standForElection(ctx, s.roster.self.RaftAddr, s.o.ElectionTimeout)
+	if !successor || now != leader || s.replica.term() != term || !s.replica.silence.noteLoss(silence, &standing) {
+		s.replica.silence.noteLoss(silence, own) // withdraws the announcement
+		return successionPoll
 	}
+	s.stoodIn = term
+	s.log.Warn("a majority has lost the leader: this node stands for election", "leader", leader, "term", term)
+	s.replica.standForElection(ctx, s.roster.self.RaftAddr, s.o.ElectionTimeout)
 	return successionPoll
 }
 
@@ -164,10 +176,10 @@ func (s *succession) ownCandidacy(term uint64) *candidacy {
 }
 
 // isSuccessor asks the voters, and reports whether a majority has lost the leader and this node is the best of them.
-// The lowest id breaks a tie.
-func (s *succession) isSuccessor(ctx context.Context, leader string, own *candidacy) bool {
+// The lowest id breaks a tie. allLost is true if every voter besides the leader has lost it.
+func (s *succession) isSuccessor(ctx context.Context, leader string, own *candidacy) (successor, allLost bool) {
 	if own.Handicap == handicapFenced {
-		return false
+		return false, false
 	}
 	others := s.replica.otherVoters()
 	voters := len(others) + 1
@@ -179,8 +191,8 @@ func (s *succession) isSuccessor(ctx context.Context, leader string, own *candid
 		}
 		lost++
 		if p.Candidacy.Stands || cmp.Or(p.Candidacy.compare(own), cmp.Compare(s.replica.id, string(id))) > 0 {
-			return false
+			return false, false
 		}
 	}
-	return lost > voters/2
+	return lost > voters/2, lost == len(others)+1
 }

@@ -101,7 +101,7 @@ func TestTheLongestLogSucceedsASilentLeader(t *testing.T) {
 
 	// One follower is no majority.
 	waitFor(t, "it has lost the leader", func() bool { return short.replica.silence.lossIn(term) != nil })
-	if short.succession.isSuccessor(t.Context(), old.id, short.replica.silence.lossIn(term)) {
+	if successor, _ := short.succession.isSuccessor(t.Context(), old.id, short.replica.silence.lossIn(term)); successor {
 		t.Error("one follower deposes the leader")
 	}
 

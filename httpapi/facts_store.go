@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -87,6 +88,8 @@ func (s *factStore) Access(ctx context.Context) (facts.Access, error) {
 		MayBeRetry: s.coll != nil && s.c.key != "",
 	}, err
 }
+
+func (s *factStore) Now() time.Time { return s.c.s.backend.MajorityTime() }
 
 func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList, error) {
 	out := &wire.DocumentList{}

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
@@ -37,6 +38,8 @@ func (s *store) Access(ctx context.Context) (facts.Access, error) {
 	}
 	return access, nil
 }
+
+func (*store) Now() time.Time { return time.Now() }
 
 func (s *store) List(ctx context.Context, q facts.Query) (*wire.DocumentList, error) {
 	list := client.ListQuery{

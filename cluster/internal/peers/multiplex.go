@@ -35,7 +35,7 @@ import (
 //	       error response: a RemoteError as JSON
 //	       request: timeout in milliseconds (4 bytes), length of the route (1 byte), route, body
 //
-// Request ids begin at 1. A node that stops sends an error response with id 0 as its last frame, like HTTP/2's GOAWAY.
+// Request ids begin at 1. A node that stops sends an error response with id 0 before it closes, like HTTP/2's GOAWAY.
 // It means that the node has run none of the requests that are still unanswered.
 type Multiplexer struct {
 	endpoint    *Endpoint
@@ -64,7 +64,7 @@ const (
 
 const (
 	frameHead = 13
-	// goAwayID is the id of a stopping node's last frame, and goAwayTimeout how long the node may take to write it.
+	// goAwayID is the id of the frame of goAway, and goAwayTimeout how long a stopping node may take to write it.
 	goAwayID      = 0
 	goAwayTimeout = time.Second
 	// maxFrameBytes bounds a request or a response.

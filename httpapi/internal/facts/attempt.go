@@ -148,7 +148,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 		}
 		replaced = append(replaced, *old)
 	}
-	v.expires = expiry(&r.in, replaced)
+	v.expires = expiry(&r.in, replaced, r.m.store.Now())
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // the id is taken by a document that this owner can't see
 		return nil, refuse(wire.CodeOwnerConflict, "id",
@@ -195,7 +195,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	}
 	if known.former { // a restored version gets its lifetime as a new memory does
 		isItself := func(d document) bool { return d.ID == known.ID }
-		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself))
+		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself), r.m.store.Now())
 		return nil
 	}
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
@@ -216,7 +216,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 // new, permanent, and has replaced nothing yet. Only such a memory may inherit an expiry. Any other permanent memory
 // may be meant to stay.
 func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bool, error) {
-	if known.ExpiresAt != nil || time.Since(known.CreatedAt.Time) > secondCallWindow {
+	if known.ExpiresAt != nil || r.m.store.Now().Sub(known.CreatedAt.Time) > secondCallWindow {
 		return false, nil
 	}
 	older, err := r.m.predecessors(ctx, []document{*known})
@@ -326,7 +326,7 @@ func (r *rememberCall) put(ctx context.Context, v *version) (wire.Operation, err
 	// document by itself, so set the time explicitly.
 	if r.keepsText(v) {
 		// This machine's clock may be behind the nodes'.
-		op.Doc.RenewedAt = later(&wire.Time{Time: time.Now()}, &v.stored.UpdatedAt)
+		op.Doc.RenewedAt = later(&wire.Time{Time: r.m.store.Now()}, &v.stored.UpdatedAt)
 	}
 	if !v.saidAgain {
 		op.Doc.Content = wire.Content{r.in.Text}

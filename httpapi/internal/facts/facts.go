@@ -22,6 +22,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -30,6 +31,8 @@ import (
 // its reads must be linearizable.
 type Store interface {
 	Access(ctx context.Context) (Access, error)
+	// Now returns the time from which a fact's days count. A clock that is behind would make the fact expire early.
+	Now() time.Time
 	// List returns a page of documents without their snippets. It may be short, or empty, and still have a cursor.
 	// A Store that knows saved_at sets SavedAt in every document. If SavedAt is nil, UpdatedAt is used instead.
 	List(ctx context.Context, q Query) (*wire.DocumentList, error)

@@ -145,7 +145,8 @@ func shownExpiry(expiry *wire.Time) string {
 func inheritedFields(replaced []document, given fields) (inherited fields, disputed []string) {
 	for i := range replaced {
 		own := userFields(&replaced[i]).without(originFields...)
-		isFile := !replaced[i].remembered && own["path"] != nil && own["format"] != nil
+		hasFormat := own["format"] != nil || own[snippet.FileFormatField] != nil
+		isFile := !replaced[i].remembered && own["path"] != nil && hasFormat
 		if isFile {
 			own = own.without(fileFields...)
 		}

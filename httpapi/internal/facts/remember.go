@@ -99,12 +99,12 @@ func givenFields(in *wire.RememberInput, remarks *notes) fields {
 
 // expiry returns when the new memory expires, or nil for never. If the call gives no days, the memory inherits the
 // latest expiry among the replaced memories.
-func expiry(in *wire.RememberInput, replaced []document) *wire.Time {
+func expiry(in *wire.RememberInput, replaced []document, now time.Time) *wire.Time {
 	switch {
 	case in.Days > maxDays:
 		return nil
 	case in.Days > 0:
-		return &wire.Time{Time: time.Now().Add(time.Duration(in.Days * float64(24*time.Hour)))}
+		return &wire.Time{Time: now.Add(time.Duration(in.Days * float64(24*time.Hour)))}
 	case len(replaced) == 0:
 		return nil
 	}

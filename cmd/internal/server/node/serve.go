@@ -48,7 +48,8 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-// Each part of a stop has its own deadline. Together they are less than the 30 s that Kubernetes waits by default before it kills.
+// Each part of a stop has its own deadline. Together they are less than the 30 s that Kubernetes waits by
+// default before it kills.
 const (
 	// requestsTimeout is how long the requests in progress may still take.
 	requestsTimeout = 15 * time.Second
