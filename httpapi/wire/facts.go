@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/json"
+import (
+	"encoding/json"
+	"time"
+)
 
 // RememberInput is the body of POST /v1/collections/{c}/remember.
 type RememberInput struct {
@@ -97,6 +100,10 @@ type RecallInput struct {
 	Around       *Period `json:"around,omitempty"`
 	Rerank       *bool   `json:"rerank,omitempty"`
 	Understand   *bool   `json:"understand,omitempty"`
+	// Now is the user's time, with the user's offset. It works as in a search, and has no effect without a text.
+	Now time.Time `json:"now,omitzero"`
+	// Neighbors, from 0 to 10, is how many snippets before and after each fact's text are returned with it.
+	Neighbors int `json:"neighbors,omitempty"`
 }
 
 // RecallResult is the response of POST …/recall.
@@ -147,6 +154,10 @@ type Fact struct {
 	// CurrentID is, for a former version, the id of the current version. It is absent if the links lead to no current
 	// fact.
 	CurrentID string `json:"current_id,omitempty"`
+	// Before has the snippets that precede text, in the document's order, if the request has asked for neighbors.
+	Before []Neighbor `json:"before,omitempty"`
+	// After has the snippets that follow text, in the document's order, if the request has asked for neighbors.
+	After []Neighbor `json:"after,omitempty"`
 }
 
 // ForgetInput is the body of POST /v1/collections/{c}/forget.

@@ -58,6 +58,9 @@ type SearchInput struct {
 	Recency string `json:"recency,omitempty"`
 	// Around prefers the documents that were created in a period or near it, without hiding the others.
 	Around *Period `json:"around,omitempty"`
+	// Now is the user's time, with the user's offset: 2026-05-08T18:00:00-07:00. Dates in the text count from it and are
+	// days in that offset, and a preferred period gets sharp edges. It affects neither filters nor expiry.
+	Now time.Time `json:"now,omitzero"` // not a Time, which is written in UTC
 	// Diversity, from 0 (off) to 1, moves hits down that are similar to better ones.
 	Diversity float64 `json:"diversity,omitempty"`
 	// GroupBy may be "document": at most one hit per document.
