@@ -21,8 +21,8 @@ const (
 // backlog has the numbers of the texts that a scan has found for one model, and that are in no batch yet. Only the
 // goroutine that polls uses it.
 //
-// Like fq_codel with its sparse flows, it keeps the few new texts of an owner who has no others waiting in a lane of
-// their own. Somebody probably waits for these, so they shouldn't queue behind the batches of other owners' uploads.
+// Like fq_codel with its sparse flows, it keeps an owner's few new texts in a lane of their own. Somebody probably
+// waits for these, so they shouldn't queue behind the batches of uploads, not even behind their owner's.
 type backlog struct {
 	express, bulk lane
 	// wasExpress says from which lane the last batch came.
@@ -46,6 +46,8 @@ type pending struct {
 	cursor *scanCursor
 	// failed is the retry queue.
 	failed []group
+	// urgent has the latest of the few new texts that couldn't take the express lane, with one span for each text.
+	urgent []span
 	// newer has the new texts in the order of writing, and older those from before the term, roughly the newest first.
 	newer, older []span
 }
@@ -65,33 +67,58 @@ func (q *backlog) bytes() int {
 	return spanBytes*(q.express.spans+q.bulk.spans) + pendingBytes*(q.express.turns.Len()+q.bulk.turns.Len())
 }
 
-// addNew adds new texts. An owner may have up to maxExpress of them in the express lane.
-func (q *backlog) addNew(cur *scanCursor, texts []snippet.NumberedText, maxExpress int) {
+// addNew adds new texts for a model that takes batchSize texts in a call.
+func (q *backlog) addNew(cur *scanCursor, texts []snippet.NumberedText, batchSize int) {
+	maxExpress := min(batchSize, expressTexts)
+	maxUrgent := min(batchSize/2, expressTexts) // the other half of a batch keeps an upload going
+	inDocument := map[string]int{}
+	for i := range texts {
+		inDocument[texts[i].Document]++
+	}
+	isShort := func(i int) bool { return inDocument[texts[i].Document] <= maxExpress }
 	owners := make([]fair.Owner, len(texts))
-	// toAdd counts each owner's texts that are in no lane yet. They must all fit into the express lane, or else the
-	// first texts of every upload would take it.
-	toAdd := map[fair.Owner]uint64{}
+	// short counts each owner's texts outside long documents. They must all be few together, or else the first texts of
+	// every import would take the express lane.
+	short := map[fair.Owner]int{}
 	for i := range texts {
 		owners[i] = ownerOf(cur.coll, &texts[i])
-		toAdd[owners[i]]++
+		if isShort(i) {
+			short[owners[i]]++
+		}
 	}
 	for i, owner := range owners {
-		l := &q.bulk
-		fitsExpress := q.express.newTexts[owner]+toAdd[owner] <= uint64(maxExpress)
-		if fitsExpress && !q.waitsInBulk(cur, owner) {
-			l = &q.express
+		number := texts[i].Number
+		switch {
+		case !isShort(i) || short[owner] > maxExpress:
+			q.bulk.addNewer(q.bulk.pending(cur, owner), number)
+		case q.express.newTexts[owner] < uint64(maxExpress) && !q.bulk.byCursor[cur][owner].closesExpress():
+			q.express.addNewer(q.express.pending(cur, owner), number)
+		default:
+			q.bulk.addUrgent(q.bulk.pending(cur, owner), number, maxUrgent)
 		}
-		toAdd[owner]--
-		w := l.pending(cur, owner)
-		w.newer = l.extend(w.newer, texts[i].Number)
-		l.newTexts[owner]++
 	}
 }
 
-// waitsInBulk reports whether an owner has work in the bulk lane that further new texts must not overtake: other new
-// texts, or retries in the same collection.
-func (q *backlog) waitsInBulk(cur *scanCursor, owner fair.Owner) bool {
-	return q.bulk.newTexts[owner] > 0 || q.bulk.byCursor[cur][owner].retries() > 0
+// closesExpress reports whether an owner's work in the bulk lane keeps its further texts out of the express lane. With
+// retries, they may fail too, and hold up other owners. With urgent texts, they are part of a flood of small writes,
+// which must not run at the express lane's priority. w may be nil.
+func (w *pending) closesExpress() bool { return w != nil && len(w.failed)+len(w.urgent) > 0 }
+
+func (l *lane) addNewer(w *pending, number uint64) {
+	w.newer = l.extend(w.newer, number)
+	l.newTexts[w.owner]++
+}
+
+// addUrgent puts a text ahead of its owner's upload. Beyond limit such texts, the oldest joins the end of the upload.
+// So a text that follows a flood of small writes still comes first.
+func (l *lane) addUrgent(w *pending, number uint64, limit int) {
+	w.urgent = append(w.urgent, span{number, number + 1})
+	l.spans++
+	if len(w.urgent) > limit {
+		l.addNewer(w, w.urgent[0].from)
+		w.urgent = w.urgent[1:]
+		l.spans--
+	}
 }
 
 // addOld adds texts of a collection for which nobody waits, such as those from before the term.
@@ -138,12 +165,15 @@ func (l *lane) extend(spans []span, number uint64) []span {
 
 // next removes the next span of at most limit numbers. It is empty if there is none.
 func (l *lane) next(w *pending, limit int) span {
-	spans := &w.newer
-	isNew := len(w.newer) > 0
-	if !isNew {
+	var spans *[]span
+	switch {
+	case len(w.urgent) > 0:
+		spans = &w.urgent
+	case len(w.newer) > 0:
+		spans = &w.newer
+	case len(w.older) > 0:
 		spans = &w.older
-	}
-	if len(*spans) == 0 {
+	default:
 		return span{}
 	}
 	first := &(*spans)[0]
@@ -153,7 +183,7 @@ func (l *lane) next(w *pending, limit int) span {
 		*spans = (*spans)[1:]
 		l.spans--
 	}
-	if isNew {
+	if spans == &w.newer {
 		l.newTexts[w.owner] -= s.to - s.from
 		if l.newTexts[w.owner] == 0 {
 			delete(l.newTexts, w.owner)
@@ -164,7 +194,7 @@ func (l *lane) next(w *pending, limit int) span {
 
 // forgetIfEmpty reports whether nothing is left of w. Later texts of its owner then get another pending.
 func (l *lane) forgetIfEmpty(w *pending) bool {
-	if len(w.failed)+len(w.newer)+len(w.older) > 0 {
+	if len(w.failed) > 0 || w.hasTexts() {
 		return false
 	}
 	// If fill has emptied w before its turn, the owner may have another pending by now, which must stay.
@@ -177,12 +207,8 @@ func (l *lane) forgetIfEmpty(w *pending) bool {
 	return true
 }
 
-func (w *pending) retries() int {
-	if w == nil {
-		return 0
-	}
-	return len(w.failed)
-}
+// hasTexts reports whether w has texts besides its retries.
+func (w *pending) hasTexts() bool { return len(w.urgent)+len(w.newer)+len(w.older) > 0 }
 
 // batcher takes batches from the backlog of one model during one poll.
 type batcher struct {
@@ -228,7 +254,7 @@ func (k *batcher) batchOf(ctx context.Context, l *lane, w *pending) (b *batch, e
 	if w.cursor.deleted {
 		// Empty w, so that take forgets it. Removing the spans with next keeps the lane's counters right.
 		w.failed = nil
-		for len(w.newer)+len(w.older) > 0 {
+		for w.hasTexts() {
 			l.next(w, maxScan)
 		}
 	}

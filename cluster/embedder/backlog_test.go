@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // textTime is how long steadyModel needs for a text, and callTime for a full batch.
@@ -97,6 +99,95 @@ func TestABacklogHoldsUpNoOtherOwner(t *testing.T) {
 					t.Errorf("10 batches took %v; with one of the two slots they take %v", took, 10*callTime)
 				}
 			})
+		})
+	}
+}
+
+// hasVector reports whether a text of the first collection has its vector.
+func (n *memory) hasVector(text string) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.colls[0].vectors[uint64(slices.Index(n.colls[0].texts, text))] != nil
+}
+
+func TestASentenceOvertakesItsOwnersUpload(t *testing.T) {
+	for name, test := range map[string]struct {
+		upload func(n *memory)
+		within time.Duration
+	}{
+		"one upload": {func(n *memory) {
+			n.add(0, numbered("a:", 3000)...)
+			time.Sleep(time.Second)
+		}, ahead*callTime + 300*time.Millisecond},
+		// In these cases, the express lane is closed, and the sentence joins the next batch of the upload.
+		"small writes until just before": {func(n *memory) {
+			for _, text := range numbered("a:", 3000) {
+				n.add(0, text)
+				time.Sleep(5 * time.Millisecond)
+			}
+		}, 6 * callTime},
+		"an upload with retries": {func(n *memory) {
+			n.add(0, slices.Concat(numbered("a: bad", 1), numbered("a:", 3000))...)
+			time.Sleep(callTime + 100*time.Millisecond)
+		}, 6 * callTime},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := &memory{}
+				n.add(0)
+				embedding(t, n, steadyModel(), Options{})
+				time.Sleep(time.Second)
+				test.upload(n)
+				n.add(0, "a: a sentence")
+				time.Sleep(test.within)
+				if !n.hasVector("a: a sentence") || n.embedded(0) > 2000 {
+					t.Errorf("the sentence has a vector: %v, among %d texts", n.hasVector("a: a sentence"), n.embedded(0))
+				}
+			})
+		})
+	}
+}
+
+// One poll may find both, for example the first poll of a new leader.
+func TestASentenceIsToldFromTheLongDocumentBeforeIt(t *testing.T) {
+	var texts []snippet.NumberedText
+	for number := range uint64(100) {
+		texts = append(texts, snippet.NumberedText{Number: number, Document: "book"})
+	}
+	texts = append(texts, snippet.NumberedText{Number: 100, Document: "fact"})
+	var q backlog
+	q.addNew(&scanCursor{coll: &snippet.Collection{}}, texts, 32)
+	if w, ok := q.express.turns.Pop(); !ok || !slices.Equal(w.newer, []span{{100, 101}}) {
+		t.Errorf("the express lane has %+v", w)
+	}
+}
+
+func TestAChatStarvesNeitherItsOwnersUploadNorAnothers(t *testing.T) {
+	const batches = 10
+	// By the pause between turns, the calls after which the other owner must be done. With half of all calls, it needs
+	// 20. A flood that is too fast for the model also gets the slot whenever no batch of the other owner is in memory.
+	for pause, calls := range map[time.Duration]time.Duration{time.Second: 22, 10 * time.Millisecond: 26} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &memory{}
+			n.add(0, slices.Concat(numbered("a:", batches*32), numbered("b:", batches*32))...)
+			embedding(t, n, steadyModel(), Options{Concurrency: 1})
+			turns := 0
+			chat := func(duration time.Duration) {
+				for range duration / pause {
+					time.Sleep(pause)
+					turns++
+					n.add(0, fmt.Sprint("a: turn ", turns))
+				}
+			}
+			lastText := fmt.Sprint(" ", batches*32-1)
+			chat(calls * callTime)
+			if !n.hasVector("b:" + lastText) {
+				t.Errorf("a turn every %v: the other owner has lost its share", pause)
+			}
+			chat(2 * batches * callTime)
+			if !n.hasVector("a:" + lastText) {
+				t.Errorf("a turn every %v: the owner's upload hasn't finished", pause)
+			}
 		})
 	}
 }

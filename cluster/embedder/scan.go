@@ -110,14 +110,13 @@ func (t *term) scan(ctx context.Context, state State, cursors []*scanCursor) (mo
 	for _, cur := range cursors {
 		share := uint64(max(maxScan/len(cursors), minScan))
 		q := t.backlogs[cur.embedder]
-		maxExpress := min(t.models[cur.embedder].Batch, expressTexts)
 		for end := min(cur.next+share, cur.coll.NextSnippet); cur.next < end && t.scansNew(cur); {
 			s := span{cur.next, min(cur.next+scanStep, end)}
 			texts, err := t.find(ctx, state, cur, s)
 			if err != nil {
 				return false, err
 			}
-			q.addNew(cur, texts, maxExpress)
+			q.addNew(cur, texts, t.models[cur.embedder].Batch)
 			cur.next = s.to
 		}
 		for end := cur.old - min(share, cur.old); cur.old > end && t.scansOld(cur); {
