@@ -91,7 +91,7 @@ func recallFacts(c *call) (_ *reply, err error) {
 func encodingBytes(r *wire.RecallResult) (bytes int) {
 	const copies = 3 // the encoder's buffer as it grows, and the response
 	for i := range r.Facts {
-		bytes += copies * (len(r.Facts[i].Text) + len(r.Facts[i].Metadata))
+		bytes += copies * facts.Size(&r.Facts[i])
 	}
 	return bytes
 }

@@ -167,12 +167,10 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	if q.Newest {
 		list.Order = snippet.ByUpdatedDesc
 	}
-	if q.UpdatedSince != nil {
-		list.UpdatedSince = new(query.DocumentTime(q.UpdatedSince.Time))
-	}
-	if q.UpdatedBefore != nil {
-		list.UpdatedBefore = new(query.DocumentTime(q.UpdatedBefore.Time))
-	}
+	list.UpdatedSince = query.TimeBound(q.UpdatedSince)
+	list.UpdatedBefore = query.TimeBound(q.UpdatedBefore)
+	list.CreatedSince = query.TimeBound(q.CreatedSince)
+	list.CreatedBefore = query.TimeBound(q.CreatedBefore)
 	list.Filter, err = snippet.ParseFilter("filter", q.Filter)
 	if err != nil {
 		return nil, err

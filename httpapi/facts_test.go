@@ -162,3 +162,43 @@ func TestForgetReachesTheFormerVersionsOfADeletedFact(t *testing.T) {
 		n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
 	}
 }
+
+func TestRecallWithNeighbors(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/chat", `{"content":["one","two","three","four","five"]}`)
+	n.putLinked(t, 0, 1, "former", func(int) string { return "chat" })
+	for body, want := range map[string]string{
+		`{"text":"three"}`:                                  "[] three []",
+		`{"text":"three","neighbors":1}`:                    "[{1 0 0 two}] three [{3 0 0 four}]",
+		`{"text":"five","neighbors":2}`:                     "[{2 0 0 three} {3 0 0 four}] five []",
+		`{"text":"three","neighbors":1,"max_text_bytes":2}`: "[{1 0 0 tw}] th [{3 0 0 fo}]",
+		`{"text":"former","neighbors":1}`:                   "[] one [{1 0 0 two}]",
+		`{"ids":["chat"],"neighbors":1}`:                    "[] one [{1 0 0 two}]",
+		`{"neighbors":2}`:                                   "[] one [{1 0 0 two} {2 0 0 three}]",
+	} {
+		var out wire.RecallResult
+		n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
+		if len(out.Facts) != 1 {
+			t.Fatalf("recall %s: %+v", body, out.Facts)
+		}
+		if f := out.Facts[0]; fmt.Sprintf("%v %s %v", f.Before, f.Text, f.After) != want {
+			t.Errorf("recall %s: got %+v, want %s", body, f, want)
+		}
+	}
+	for _, body := range []string{`{"neighbors":11}`, `{"text":"one","neighbors":-1}`} {
+		problem := n.want(t, 422, nil, "POST", "/v1/collections/c/recall", body).problem(t)
+		if problem.Field != "neighbors" {
+			t.Errorf("recall %s: %+v", body, problem)
+		}
+	}
+}
+
+// A list gives up after 4,000 documents that it has left out itself.
+func TestAListOfAPeriodIsNotHiddenByNewerDocuments(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/old", `{"content":"old","created_at":"2020-03-03T12:00:00Z"}`)
+	for from := 0; from < 4500; from += 500 {
+		n.putLinked(t, from, from+500, "new", func(int) string { return "" })
+	}
+	n.wantFacts(t, `{"by_saved":true,"created_before":"2020-03-04T00:00:00Z"}`, "old")
+}

@@ -20,6 +20,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -460,7 +461,7 @@ func readComments(t *testing.T) map[string]string {
 // Numbers have a format, because generators default to 32 bits.
 func (d *describer) schemaOf(typ reflect.Type) object {
 	switch typ {
-	case reflect.TypeFor[wire.Time]():
+	case reflect.TypeFor[wire.Time](), reflect.TypeFor[time.Time]():
 		return object{"type": "string", "format": "date-time"}
 	case reflect.TypeFor[json.RawMessage]():
 		return object{"type": "object", "additionalProperties": true}

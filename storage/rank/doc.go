@@ -47,6 +47,10 @@
 //	boost  = (1 + 2·decay(age)) · (1 + 9·decay(time outside the period)), where decay halves with each half-life
 //	score += (boost / lowest boost − 1) · (max(score, closeness) + 0.02 for a date in the query)
 //
+// If the search has the user's time, the period gets sharp edges: three quarters of its decay have a half-life of one
+// hour. If the query then has at most one content word besides speakers and dates, 0.5 is added in place of 0.02.
+// The same holds for a query with a date whose hits outside the period are all weak.
+//
 // Speaker (speakers.go), if the query names exactly one speaker:
 //
 //	score ·= 1/8 for the turns of others

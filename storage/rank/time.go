@@ -20,10 +20,16 @@ const (
 	// dateFloor is added to the scores that a date of the query boosts. What answers "What did Ana do on 8 May?" may
 	// have nothing but its time in common with the question.
 	dateFloor = 0.02
+	// noTopicFloor replaces dateFloor if the period has sharp edges, and the query says little besides its time. How
+	// well a hit matches "What did we decide?" is then mostly chance.
+	noTopicFloor = 0.5
 	// Outside the period, the boost halves with each length of the period, but within these limits. People tell of an
 	// event some days later, and the bounds of a short period are rarely exact.
 	minAroundHalfLife = time.Hour
 	maxAroundHalfLife = 7 * 24 * time.Hour
+	// sharpShare is the part of the boost that fades with minAroundHalfLife if the period has sharp edges. The rest
+	// fades as usual, for users who are off by a day.
+	sharpShare = 0.75
 	// boostedHalfLives is the number of half-lives after which little of a boost is left.
 	boostedHalfLives = 4
 	// maxRecentPeriods bounds the additional searches for the newest hits. Each covers at most 1/narrowing of the time
@@ -64,21 +70,34 @@ func boost(q *snippet.Search, createdMs, ageMs int64) float64 {
 		factor += float64((recencyBoost - 1) * decay(ageMs, q.RecencyMs))
 	}
 	if p := q.Around; p.Bounded() {
-		factor *= 1 + float64((aroundBoost-1)*nearness(p, createdMs))
+		near := nearness(p, createdMs)
+		if hasSharpEdges(q) {
+			sharp := decay(outsideMs(p, createdMs), minAroundHalfLife.Milliseconds())
+			near = float64(sharpShare*sharp) + float64((1-sharpShare)*near)
+		}
+		factor *= 1 + float64((aroundBoost-1)*near)
 	}
 	return factor
 }
 
+// hasSharpEdges reports whether a search prefers a period whose bounds can be trusted. Without the user's time, they
+// are often those of a day in UTC, and the user's own day may lie mostly outside them.
+func hasSharpEdges(q *snippet.Search) bool { return !q.UserTime.IsZero() && q.Around.Bounded() }
+
 // nearness is 1 for a time within a period, and decays outside it.
 func nearness(p snippet.Period, ms int64) float64 {
-	var outsideMs int64
+	return decay(outsideMs(p, ms), aroundHalfLifeMs(p))
+}
+
+// outsideMs returns how far a time is outside a period.
+func outsideMs(p snippet.Period, ms int64) (distance int64) {
 	if p.Since != nil {
-		outsideMs = max(outsideMs, *p.Since-ms)
+		distance = max(distance, *p.Since-ms)
 	}
 	if p.Before != nil {
-		outsideMs = max(outsideMs, ms-*p.Before)
+		distance = max(distance, ms-*p.Before)
 	}
-	return decay(outsideMs, aroundHalfLifeMs(p))
+	return distance
 }
 
 // preferTime returns the candidates of a round with boosted scores from 0 to 1, sorted.
@@ -99,9 +118,9 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	// Boosts count relative to the lowest, so a boost that all candidates share changes nothing.
 	least := slices.Min(boosts)
 	closeness := r.closeness(hits)
-	floor := 0.0
-	if r.Understanding.hasDates {
-		floor = dateFloor
+	floor, err := r.floor(hits)
+	if err != nil {
+		return nil, err
 	}
 	if r.Search.Mode == snippet.Hybrid {
 		scaleToOne(hits[:fused])
@@ -123,6 +142,35 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 	scaleToOne(hits)
 	sortHits(hits)
 	return hits, nil
+}
+
+// floor returns what is added to the part of a score that the boost multiplies.
+func (r *Ranking) floor(hits []Scored) (float64, error) {
+	sharp := hasSharpEdges(r.Search)
+	switch {
+	case sharp && r.Understanding.lacksTopic(r.Search):
+		return noTopicFloor, nil
+	case !r.Understanding.hasDates:
+		return 0, nil
+	case !sharp:
+		return dateFloor, nil
+	}
+	// "Summarize yesterday's conversation" has two content words, and still no topic. That shows in the hits: other
+	// days have only weak ones.
+	for _, hit := range hits {
+		createdMs, err := r.Created(hit)
+		if err != nil {
+			return 0, err
+		}
+		if r.Search.Around.Has(createdMs) {
+			continue
+		}
+		relevance, err := r.Relevance(hit)
+		if err != nil || relevance >= weakRelevance {
+			return dateFloor, err
+		}
+	}
+	return noTopicFloor, nil
 }
 
 // boosts returns the boost of each hit.

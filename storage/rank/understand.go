@@ -47,7 +47,7 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	if hasOwnTime || q.OnlyUnderstand {
 		return c, nil
 	}
-	list := language.DatesIn(q.Text, q.NowMs)
+	list := datesOf(q)
 	if list.IsEmpty() {
 		return c, nil
 	}
@@ -60,8 +60,19 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	return c, err
 }
 
+// datesOf returns the dates in the text of a search.
+func datesOf(q *snippet.Search) language.Dates {
+	if q.UserTime.IsZero() {
+		return language.DatesIn(q.Text, q.NowMs)
+	}
+	return language.DatesAt(q.Text, q.UserTime)
+}
+
 // notAfterNow limits a time to that of the search. A document from the future must not decide the year.
 func notAfterNow(q *snippet.Search, ms int64) int64 {
+	if !q.UserTime.IsZero() {
+		return min(ms, q.UserTime.UnixMilli())
+	}
 	if q.NowMs > 0 {
 		return min(ms, q.NowMs)
 	}
@@ -132,7 +143,7 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	if c.YearMs != nil {
 		latest = *c.YearMs
 	}
-	list := language.DatesIn(q.Text, q.NowMs)
+	list := datesOf(q)
 	from, to := list.Span(time.UnixMilli(latest))
 	since := from.UnixMilli()
 	before := to.UnixMilli()
@@ -153,6 +164,12 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u.hasDates = true
 	u.DateWords = u.question.UseDates(list)
 	return u, &around
+}
+
+// lacksTopic reports whether the text of a search has at most one content word besides its speakers and dates, as
+// "What did we decide yesterday?" has.
+func (u *Understanding) lacksTopic(q *snippet.Search) bool {
+	return q.Understand && len(q.Text) <= maxUnderstoodBytes && u.question.WordsBesides(datesOf(q)) <= 1
 }
 
 // Traits say how a snippet relates to what a search has understood. Shards exchange their values.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // ErrIndexing means that the collection's text index is being built, or changes too fast.
@@ -70,8 +71,8 @@ const (
 	MaxSearchText = 64 << 10
 	// DefaultHits is the limit of a search that has none.
 	DefaultHits = 10
-	// maxNeighbors bounds Search.Neighbors.
-	maxNeighbors = 10
+	// MaxNeighbors bounds Search.Neighbors.
+	MaxNeighbors = 10
 )
 
 // Search is a search in one collection.
@@ -104,6 +105,9 @@ type Search struct {
 	CreatedSince, CreatedBefore *int64
 	// NowMs is the current time, in Unix milliseconds. Documents that have expired by then are left out.
 	NowMs int64
+	// UserTime, unless it is zero, is when the user asked, in the user's offset. Only the dates of the text and the
+	// boost for Around depend on it.
+	UserTime time.Time `json:",omitzero"`
 
 	Limit  int
 	Offset int
@@ -278,8 +282,8 @@ func (s *Search) Normalize() error {
 		return fieldErrorf("diversity", "must be 0 to 1, it is %v", s.Diversity)
 	case !(s.MinRelevance >= 0 && s.MinRelevance <= 1):
 		return fieldErrorf("min_relevance", "must be 0 to 1, it is %v", s.MinRelevance)
-	case s.Neighbors < 0 || s.Neighbors > maxNeighbors:
-		return fieldErrorf("neighbors", "must be 0 to %d, it is %d", maxNeighbors, s.Neighbors)
+	case s.Neighbors < 0 || s.Neighbors > MaxNeighbors:
+		return fieldErrorf("neighbors", "must be 0 to %d, it is %d", MaxNeighbors, s.Neighbors)
 	case s.RecencyMs < 0:
 		return fieldErrorf("recency", "must be above zero")
 	case s.Around.Since != nil && s.Around.Before != nil && *s.Around.Since > *s.Around.Before:

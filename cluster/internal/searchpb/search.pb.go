@@ -325,6 +325,7 @@ type Search struct {
 	OnlyUnderstand     bool   `protobuf:"varint,41,opt,name=only_understand,json=onlyUnderstand,proto3" json:"only_understand,omitempty"`
 	VectorWithoutNames bool   `protobuf:"varint,42,opt,name=vector_without_names,json=vectorWithoutNames,proto3" json:"vector_without_names,omitempty"`
 	WholeVector        []byte `protobuf:"bytes,43,opt,name=whole_vector,json=wholeVector,proto3" json:"whole_vector,omitempty"` // asks for Candidates.whole
+	UserTime           string `protobuf:"bytes,44,opt,name=user_time,json=userTime,proto3" json:"user_time,omitempty"`          // RFC 3339, with the user's offset
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -595,6 +596,13 @@ func (x *Search) GetWholeVector() []byte {
 		return x.WholeVector
 	}
 	return nil
+}
+
+func (x *Search) GetUserTime() string {
+	if x != nil {
+		return x.UserTime
+	}
+	return ""
 }
 
 type Owner struct {
@@ -2180,7 +2188,7 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"collection\x18\x04 \x01(\tR\n" +
 	"collection\x120\n" +
-	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\x9f\n" +
+	"\x06search\x18\x05 \x01(\v2\x18.snipdb.search.v1.SearchR\x06search\"\xbc\n" +
 	"\n" +
 	"\x06Search\x12\x12\n" +
 	"\x04mode\x18\x01 \x01(\tR\x04mode\x12\x12\n" +
@@ -2220,7 +2228,8 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"understand\x12'\n" +
 	"\x0fonly_understand\x18) \x01(\bR\x0eonlyUnderstand\x120\n" +
 	"\x14vector_without_names\x18* \x01(\bR\x12vectorWithoutNames\x12!\n" +
-	"\fwhole_vector\x18+ \x01(\fR\vwholeVectorB\x13\n" +
+	"\fwhole_vector\x18+ \x01(\fR\vwholeVector\x12\x1b\n" +
+	"\tuser_time\x18, \x01(\tR\buserTimeB\x13\n" +
 	"\x11_updated_since_msB\x14\n" +
 	"\x12_updated_before_msB\b\n" +
 	"\x06_alphaB\x11\n" +

@@ -193,6 +193,10 @@ var opaqueFields = map[reflect.Type]func() any{
 	},
 	reflect.TypeFor[*command.TxnState](): func() any { return &command.TxnState{Settled: 1} },
 	reflect.TypeFor[map[string]int]():    func() any { return map[string]int{"": 0, "a\xff": 2} },
+	reflect.TypeFor[time.Time](): func() any {
+		userTime, _ := time.Parse(time.RFC3339, "2026-05-08T18:00:00.5+05:45")
+		return userTime
+	},
 }
 
 func walkFields(t *testing.T, v reflect.Value, path string, visit func(path string, field reflect.Value)) {
@@ -203,7 +207,7 @@ func walkFields(t *testing.T, v reflect.Value, path string, visit func(path stri
 	case v.Type() == reflect.TypeFor[snippet.Origin](): // only lists use it
 	case v.Type() == reflect.TypeFor[snippet.ChangeKey](): // only the shard's own change feed uses it
 	case path == ".Query.Search.Rerank", strings.HasSuffix(path, ".RerankScore"): // the API reranks the merged hits
-	case kind == reflect.Struct:
+	case kind == reflect.Struct && opaqueFields[v.Type()] == nil:
 		for i := range v.NumField() {
 			walkFields(t, v.Field(i), path+"."+v.Type().Field(i).Name, visit)
 		}

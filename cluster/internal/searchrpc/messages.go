@@ -5,7 +5,8 @@
 // option goes into searchToProto and searchFromProto. A filter travels as its JSON source.
 //
 // Invariant: a node never runs a search with an option left out. The decoder refuses an option that this release
-// doesn't know. That ends in contract.ErrOldRelease, which tells the client to retry after the upgrade.
+// doesn't know. That ends in contract.ErrOldRelease, which tells the client to retry after the upgrade. Only the
+// user's time is then dropped, by the coordinator, for all shards alike, and with a warning.
 //
 // # A new field of a document
 //

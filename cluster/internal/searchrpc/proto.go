@@ -203,10 +203,11 @@ func searchToProto(q *snippet.Search) *searchpb.Search {
 		OnlyUnderstand:     q.OnlyUnderstand,
 		VectorWithoutNames: q.VectorWithoutNames,
 		WholeVector:        q.WholeVector,
+		UserTime:           userTimeToProto(q.UserTime),
 	}
 }
 
-// searchFromProto fails if a filter can't be parsed.
+// searchFromProto fails if a filter or the user's time can't be parsed.
 func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 	var filter *snippet.Filter
 	for _, source := range m.Filters {
@@ -215,6 +216,10 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 			return snippet.Search{}, err
 		}
 		filter = filter.And(part)
+	}
+	userTime, err := userTimeFromProto(m.UserTime)
+	if err != nil {
+		return snippet.Search{}, err
 	}
 	return snippet.Search{
 		Mode:   snippet.Mode(m.Mode),
@@ -253,6 +258,7 @@ func searchFromProto(m *searchpb.Search) (snippet.Search, error) {
 		OnlyUnderstand:     m.OnlyUnderstand,
 		VectorWithoutNames: m.VectorWithoutNames,
 		WholeVector:        m.WholeVector,
+		UserTime:           userTime,
 	}, nil
 }
 

@@ -1,12 +1,29 @@
 package searchrpc
 
 import (
+	"time"
+
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // This file has the parts of the search RPC that find the speakers and dates of a query.
+
+// userTimeToProto leaves the field unset for the zero time, because a node of an older release refuses it.
+func userTimeToProto(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Format(time.RFC3339Nano)
+}
+
+func userTimeFromProto(text string) (time.Time, error) {
+	if text == "" {
+		return time.Time{}, nil
+	}
+	return time.Parse(time.RFC3339, text)
+}
 
 func addClues(m *searchpb.Counts, c rank.Clues) {
 	m.FirstCreatedMs = c.FirstMs

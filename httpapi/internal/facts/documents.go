@@ -48,9 +48,11 @@ func (d *document) fact(index int, text string) wire.Fact {
 	return f
 }
 
-// factAt returns the document as a result, with the snippet of one of its hits.
+// factAt returns the document as a result, with the snippet and the neighbours of one of its hits.
 func (d *document) factAt(hit *wire.Hit) wire.Fact {
 	f := d.fact(hit.Index, hit.Content)
+	f.Before = hit.Before
+	f.After = hit.After
 	if hit.Page > 0 || hit.Slide > 0 { // a search also knows the place of a snippet without a heading
 		f.Page = hit.Page
 		f.Slide = hit.Slide
@@ -140,13 +142,18 @@ func (m *memory) texts(ctx context.Context, doc *document, n int) (texts []strin
 	return texts, nil
 }
 
-// beginning returns a document as a result, with its first snippet.
-func (m *memory) beginning(ctx context.Context, doc *document) (wire.Fact, error) {
-	texts, err := m.texts(ctx, doc, 1)
+// beginning returns a document as a result, with its first snippet, and up to so many neighbours after it.
+func (m *memory) beginning(ctx context.Context, doc *document, neighbors int) (wire.Fact, error) {
+	texts, err := m.texts(ctx, doc, 1+neighbors)
 	if len(texts) == 0 {
 		return doc.fact(0, ""), err
 	}
-	return doc.fact(0, texts[0]), nil
+	f := doc.fact(0, texts[0])
+	for i, text := range texts[1:] {
+		place := snippet.PlaceOf(f.Metadata, text)
+		f.After = append(f.After, wire.Neighbor{Index: 1 + i, Page: place.Page, Slide: place.Slide, Content: text})
+	}
+	return f, nil
 }
 
 // changeable lists documents, and returns in docs the ones that the call may change, which is usually all of them. If

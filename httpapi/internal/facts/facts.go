@@ -60,8 +60,9 @@ type Query struct {
 	IDs                         []string
 	Filter                      json.RawMessage
 	UpdatedSince, UpdatedBefore *wire.Time
-	Newest                      bool // the last changed first
-	BySaved                     bool // Newest and the two time bounds use saved_at instead of updated_at
+	CreatedSince, CreatedBefore *wire.Time // only with BySaved
+	Newest                      bool       // the last changed first
+	BySaved                     bool       // Newest, UpdatedSince and UpdatedBefore use saved_at instead of updated_at
 	Limit                       int
 	Cursor                      string
 }

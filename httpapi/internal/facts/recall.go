@@ -45,6 +45,8 @@ func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallRe
 		err = invalid("limit", "must be 1 to %d, it is %d", snippet.MaxHits, r.limit)
 	case in.MaxTextBytes < 0:
 		err = invalid("max_text_bytes", "must be above 0")
+	case in.Neighbors < 0 || in.Neighbors > snippet.MaxNeighbors:
+		err = invalid("neighbors", "must be 0 to %d, it is %d", snippet.MaxNeighbors, in.Neighbors)
 	case in.IDs != nil:
 		err = r.listByIDs(ctx)
 	case strings.TrimSpace(in.Text) == "":
@@ -72,18 +74,38 @@ func (r *recallCall) add(ctx context.Context, doc *document, f wire.Fact) (err e
 	if doc.former {
 		f.CurrentID, err = r.m.currentID(ctx, doc)
 	}
-	if r.in.MaxTextBytes > 0 {
-		f.Text = strings.Clone(prefix(f.Text, r.in.MaxTextBytes)) // cloned so that the full text can be freed
+	f.Text = r.truncated(f.Text)
+	for _, neighbors := range [][]wire.Neighbor{f.Before, f.After} {
+		for i := range neighbors {
+			neighbors[i].Content = r.truncated(neighbors[i].Content)
+		}
 	}
-	r.bytes += len(f.Text) + len(f.Metadata)
+	r.bytes += Size(&f)
 	r.out.Facts = append(r.out.Facts, f)
 	return err
+}
+
+// truncated applies MaxTextBytes to a text.
+func (r *recallCall) truncated(text string) string {
+	if r.in.MaxTextBytes == 0 {
+		return text
+	}
+	return strings.Clone(prefix(text, r.in.MaxTextBytes)) // cloned so that the full text can be freed
+}
+
+// Size returns the bytes of a fact's texts and metadata.
+func Size(f *wire.Fact) int {
+	bytes := len(f.Text) + len(f.Metadata)
+	for _, neighbor := range slices.Concat(f.Before, f.After) {
+		bytes += len(neighbor.Content)
+	}
+	return bytes
 }
 
 // addBeginnings appends documents with their first snippets.
 func (r *recallCall) addBeginnings(ctx context.Context, docs ...document) error {
 	for _, doc := range docs {
-		f, err := r.m.beginning(ctx, &doc)
+		f, err := r.m.beginning(ctx, &doc, r.in.Neighbors)
 		if err != nil {
 			return err
 		}
@@ -132,6 +154,10 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 		q.BySaved = true
 		q.UpdatedSince = r.in.SavedSince
 		q.UpdatedBefore = r.in.SavedBefore
+		// MCP lists the memories of a period in this way, and maxListed newer documents must not hide them. Other lists
+		// leave these bounds to r.excludes, because a node of an older release would refuse their cursors otherwise.
+		q.CreatedSince = r.in.CreatedSince
+		q.CreatedBefore = r.in.CreatedBefore
 	}
 	for listed := 0; listed < maxListed; {
 		q.Limit = pageDocuments

@@ -52,8 +52,8 @@ func (m *memory) matches(ctx context.Context, hits []wire.Hit, follow bool) iter
 }
 
 // factOf converts a match to a fact. If the hit was on a former version, the fact shows text of the current version:
-// its best snippet among hits, or else its first snippet.
-func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wire.Fact, err error) {
+// its best snippet among hits, or else its first snippet. neighbors is that of the search.
+func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit, neighbors int) (f wire.Fact, err error) {
 	doc := found.doc
 	if found.hit.ID == doc.ID {
 		return doc.factAt(found.hit), nil
@@ -62,7 +62,7 @@ func (m *memory) factOf(ctx context.Context, found match, hits []wire.Hit) (f wi
 	if own >= 0 {
 		f = doc.factAt(&hits[own])
 	} else {
-		f, err = m.beginning(ctx, doc)
+		f, err = m.beginning(ctx, doc, neighbors)
 	}
 	f.MatchedID = found.hit.ID
 	return f, err
@@ -108,6 +108,7 @@ func (r *recallCall) plan(ctx context.Context) ([]wire.SearchInput, error) {
 	wide := wire.SearchInput{
 		Text: in.Text, Syntax: "plain", Understand: in.Understand, Owners: in.Owners,
 		MinRelevance: in.MinRelevance, Recency: in.Recency, Around: in.Around, Rerank: in.Rerank,
+		Now: in.Now, Neighbors: in.Neighbors,
 	}
 	if !in.AllSnippets {
 		wide.GroupBy = "document"
@@ -191,7 +192,7 @@ func (r *recallCall) addMatches(ctx context.Context, hits []wire.Hit) error {
 			r.out.More = true
 			break
 		}
-		f, err := r.m.factOf(ctx, found, hits)
+		f, err := r.m.factOf(ctx, found, hits, r.in.Neighbors)
 		if err != nil {
 			return err
 		}

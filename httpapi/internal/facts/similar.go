@@ -97,7 +97,7 @@ func (m *memory) addNeighbours(ctx context.Context, hits []wire.Hit, out *wire.R
 		if doc.ID == out.ID || isOffered || isRecord(doc) {
 			continue
 		}
-		f, err := m.factOf(ctx, found, hits)
+		f, err := m.factOf(ctx, found, hits, 0)
 		if err != nil {
 			return err
 		}

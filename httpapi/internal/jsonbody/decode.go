@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -127,6 +128,9 @@ func jsonError(err error) error {
 		return apierr.New(wire.CodeInvalidJSON, field, "%s is out of range", field)
 	case value.GoType == reflect.TypeFor[wire.Time]() || value.GoType == reflect.TypeFor[wire.Expiry]():
 		return apierr.New(wire.CodeInvalidJSON, field, "%s must be a time as in 2026-01-31T12:00:00Z", field)
+	case value.GoType == reflect.TypeFor[time.Time]():
+		return apierr.New(wire.CodeInvalidJSON, field,
+			"%s must be a time with the user's offset, as in 2026-01-31T18:00:00-08:00", field)
 	case value.Err != nil:
 		return apierr.New(wire.CodeInvalidJSON, field, "%s: %v", fieldOr(field, "a value"), value.Err)
 	}

@@ -30,6 +30,7 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Highlight:      in.Highlight,
 		Neighbors:      in.Neighbors,
 		Partial:        in.Partial,
+		UserTime:       in.Now,
 	}
 	var err error
 	if q.Vector, err = searchVector(in); err != nil {
@@ -45,15 +46,15 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		return nil, apierr.Field("ids", "is empty: name an id, or skip the request")
 	}
 	q.IDs = in.IDs
-	q.UpdatedSince = timeBound(in.UpdatedSince)
-	q.UpdatedBefore = timeBound(in.UpdatedBefore)
-	q.CreatedSince = timeBound(in.CreatedSince)
-	q.CreatedBefore = timeBound(in.CreatedBefore)
+	q.UpdatedSince = TimeBound(in.UpdatedSince)
+	q.UpdatedBefore = TimeBound(in.UpdatedBefore)
+	q.CreatedSince = TimeBound(in.CreatedSince)
+	q.CreatedBefore = TimeBound(in.CreatedBefore)
 	if q.RecencyMs, err = halfLifeMs(in.Recency); err != nil {
 		return nil, err
 	}
 	if in.Around != nil {
-		q.Around = snippet.Period{Since: timeBound(in.Around.From), Before: timeBound(in.Around.To)}
+		q.Around = snippet.Period{Since: TimeBound(in.Around.From), Before: TimeBound(in.Around.To)}
 		if !q.Around.Bounded() {
 			return nil, apierr.Field("around", `needs "from", "to" or both`)
 		}
@@ -94,8 +95,8 @@ func halfLifeMs(text string) (int64, error) {
 	return d.Milliseconds() * factor, nil
 }
 
-// timeBound converts an optional bound on the times of documents.
-func timeBound(t *wire.Time) *int64 {
+// TimeBound converts an optional bound on the times of documents.
+func TimeBound(t *wire.Time) *int64 {
 	if t == nil {
 		return nil
 	}

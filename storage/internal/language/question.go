@@ -65,6 +65,8 @@ type Dates struct {
 	list []dates.Date
 	// relativeWords holds the query's words for relative dates, such as "yesterday". It is "" for calendar dates.
 	relativeWords string
+	// offset is how far the dates' time zone is ahead of UTC.
+	offset time.Duration
 }
 
 // DatesIn returns the dates with which a query says when something happened. If the query has no calendar date, DatesIn
@@ -77,6 +79,17 @@ func DatesIn(query string, nowMs int64) (d Dates) {
 	return d
 }
 
+// DatesAt is DatesIn for a user whose time is known. Days are those of its offset, and "today" may be a date too.
+func DatesAt(query string, userTime time.Time) (d Dates) {
+	_, offsetSeconds := userTime.Zone()
+	d.offset = time.Duration(offsetSeconds) * time.Second
+	d.list = dates.When(query)
+	if d.IsEmpty() {
+		d.list, d.relativeWords = dates.Local(query, userTime.Add(d.offset))
+	}
+	return d
+}
+
 // IsEmpty reports whether the query has no date.
 func (d Dates) IsEmpty() bool { return len(d.list) == 0 }
 
@@ -84,28 +97,36 @@ func (d Dates) IsEmpty() bool { return len(d.list) == 0 }
 func (d Dates) AreRelative() bool { return d.relativeWords != "" }
 
 // IsRelativeDate reports whether words, which is a result of UseDates, names a relative date such as "yesterday".
-func IsRelativeDate(words string) bool {
-	list, _ := dates.Past(words, time.Time{})
-	return len(list) > 0
-}
+func IsRelativeDate(words string) bool { return dates.IsRelative(words) }
 
 // LacksYear reports whether Span has to guess the year. Only the last date matters, because Span derives the missing
 // years of earlier dates from it.
 func (d Dates) LacksYear() bool { return !d.IsEmpty() && d.list[len(d.list)-1].Year == 0 }
 
-// Span returns the period that covers the dates, in UTC. A date without a year means its most recent occurrence that
-// doesn't begin after the time latest.
-func (d Dates) Span(latest time.Time) (from, to time.Time) { return dates.Span(d.list, latest) }
+// Span returns the period that covers the dates. A date without a year means its most recent occurrence that doesn't
+// begin after the time latest.
+func (d Dates) Span(latest time.Time) (from, to time.Time) {
+	from, to = dates.Span(d.list, latest.Add(d.offset))
+	return from.Add(-d.offset), to.Add(-d.offset)
+}
 
 // UseDates makes TraitsOf look for the dates d, which come from DatesIn. It returns the query's words for these dates.
 // It is separate from Parse because the caller first decides, from the times of the searched documents, whether the
 // dates apply.
 func (q *Question) UseDates(d Dates) (words string) {
-	words = d.relativeWords
-	if !d.AreRelative() {
-		words = dates.Words(q.query)
-	}
+	words = q.wordsOf(d)
 	q.dates = d.list
 	q.subject = subjectOf(q.rest, words)
 	return words
+}
+
+// WordsBesides counts the words of the query that are neither stop words, nor speakers, nor part of its dates d.
+func (q *Question) WordsBesides(d Dates) int { return len(subjectOf(q.rest, q.wordsOf(d))) }
+
+// wordsOf returns the query's words for its dates d.
+func (q *Question) wordsOf(d Dates) string {
+	if d.AreRelative() {
+		return d.relativeWords
+	}
+	return dates.Words(q.query)
 }

@@ -9,6 +9,7 @@
 //	digits.go        dates in digits alone
 //	ranges.go        ranges within a month: "March 3–5"
 //	past.go          English dates that count back from today: "yesterday", "last week"
+//	today.go         the same by the user's clock, with "today" and "this week"
 //	relative.go      ignoring a date without a year if the query has a phrase such as "last year"
 //	unreadable.go    ignoring a date whose year is written but can't be parsed
 //	languages.go     reads months.txt, which the command in generate makes from CLDR
