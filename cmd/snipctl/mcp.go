@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,6 +42,9 @@ client starts the command and talks to it over standard input and output:
 With --listen, it serves many clients over HTTP, at /mcp. Each client then sends its own
 token, which the nodes check; --token is not used. The scope of a token limits what its
 client can see and change.
+
+Without --listen, "yesterday" and other dates are days in this machine's time zone. If that
+is UTC, as in most containers, it counts as unknown: set TZ to the user's zone.
 
 Without --timeout, requests to the nodes take 10 s at most. Texts are found by meaning if
 the collection has an embedder:
@@ -80,9 +84,22 @@ With --read-owner, the agent also finds the memories of others, and can't change
 			return err
 		}
 		options.Token = a.clientOptions().Token
+		options.Zone = usersZone(time.Now(), os.Getenv("TZ"))
 		return mcpserver.ServeStdio(cmd.Context(), cl, options, a.stdin, a.stdout)
 	}
 	return cmd
+}
+
+// usersZone returns the location of the local time now, or nil if that may not be the user's. tz is the variable TZ.
+//
+// Containers and servers are set to UTC wherever their users are, and Go also falls back on UTC if it can't load the
+// zone that TZ names. So UTC counts only if TZ asks for it.
+func usersZone(now time.Time, tz string) *time.Location {
+	name, _ := now.Zone()
+	if name == "UTC" && !strings.HasSuffix(tz, "UTC") {
+		return nil
+	}
+	return now.Location()
 }
 
 // serveMCP serves the tools over HTTP until the context ends.

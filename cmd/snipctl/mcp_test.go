@@ -96,3 +96,21 @@ func TestMCPAnswersBeforeItEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestUTCIsTheUsersZoneOnlyIfTZSaysSo(t *testing.T) {
+	tokyo := time.FixedZone("JST", 9*3600)
+	for _, test := range []struct {
+		local *time.Location
+		tz    string
+		want  *time.Location
+	}{
+		{tokyo, "", tokyo},
+		{time.UTC, "", nil},
+		{time.UTC, "Asia/Tokyo", nil}, // the machine lacks that zone's file
+		{time.UTC, "Etc/UTC", time.UTC},
+	} {
+		if got := usersZone(time.Now().In(test.local), test.tz); got != test.want {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}

@@ -47,6 +47,7 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes '+raft -paxos "log index"'  # required, excluded, a phrase
   snipctl search notes 'repl*'                     # a prefix
   snipctl search notes holiday --around 2026-03    # prefer what was created then
+  snipctl search chats 'What did we decide yesterday?' --now "$(date -Iseconds)"
 
 At a terminal, each hit has its document, its line, page or slide, its headings, and the
 passage with the words found. NO_COLOR=1 turns the colours off. In a pipe, and with -o table,
@@ -129,7 +130,7 @@ it may be unrelated, or the answer in other words.`,
 		if err != nil {
 			return err
 		}
-		a.printSearchNotes(found)
+		a.printSearchNotes(found, in.Now)
 		var reasons []string
 		switch {
 		case len(found.MissingShards) > 0: // the requests below would wait for those shards
@@ -154,7 +155,7 @@ type rankingFlags struct {
 	alpha         float64
 	rerank, typos bool
 	understand    bool
-	around        string
+	around, now   string
 }
 
 func (r *rankingFlags) add(f *pflag.FlagSet, in *wire.SearchInput) {
@@ -167,6 +168,8 @@ func (r *rankingFlags) add(f *pflag.FlagSet, in *wire.SearchInput) {
 	f.StringVar(&in.Recency, "recency", "", "prefer new documents, with a half-life such as 30d")
 	f.StringVar(&r.around, "around", "",
 		"prefer documents created in this period, such as 2026-03, 2026-03-14 or 2026-03-01..2026-03-15")
+	f.StringVar(&r.now, "now", "",
+		"the user's time with its offset, such as 2026-01-31T18:00:00-08:00; dates and --around are then the user's days")
 }
 
 // apply sets the fields of the flags that were given. The others stay absent, so the collection's settings hold.
@@ -183,10 +186,22 @@ func (r *rankingFlags) apply(f *pflag.FlagSet, in *wire.SearchInput) error {
 	if f.Changed("understand") {
 		in.Understand = &r.understand
 	}
+	now := time.Now()
+	parseAround := period.Parse
+	if f.Changed("now") {
+		var err error
+		// With time.Parse, an offset that this machine has too would bring along its rules for summer time.
+		in.Now, err = time.ParseInLocation(time.RFC3339, r.now, time.UTC)
+		if err != nil {
+			return usagef("--now is %.80q; write a time with the user's offset, such as 2026-01-31T18:00:00-08:00", r.now)
+		}
+		now = in.Now
+		parseAround = period.ParseLocal
+	}
 	if r.around == "" {
 		return nil
 	}
-	p, err := period.Parse(r.around, time.Now())
+	p, err := parseAround(r.around, now)
 	if err != nil {
 		return usagef("--around %v", err)
 	}
@@ -344,12 +359,13 @@ func (a *app) hitTable(hits []wire.Hit, former successors, withOwners bool) erro
 }
 
 // printSearchNotes says what the search has made of the query, and what it may have missed.
-func (a *app) printSearchNotes(found *wire.SearchResult) {
+func (a *app) printSearchNotes(found *wire.SearchResult, userTime time.Time) {
 	for _, c := range found.Corrections {
 		fmt.Fprintf(a.stderr, "searched for %q instead of %q; --typos=false searches as typed\n", c.To, c.From)
 	}
 	if found.Understood != nil {
-		fmt.Fprintf(a.stderr, "understood %s; --understand=false searches without\n", found.Understood)
+		understood := period.Describe(found.Understood, userTime)
+		fmt.Fprintf(a.stderr, "understood %s; --understand=false searches without\n", understood)
 	}
 	if found.Warning != "" {
 		fmt.Fprintln(a.stderr, "warning:", found.Warning)

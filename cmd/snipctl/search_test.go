@@ -53,6 +53,9 @@ func TestSearchRequests(t *testing.T) {
 			`{"text":"x","limit":10,"alpha":0,"min_relevance":0.4,"recency":"30d",` +
 				`"around":{"from":"2026-02-01T00:00:00.000Z","to":"2026-03-01T00:00:00.000Z"},"highlight":true}`},
 		{strings.Fields("x --typos=false --rerank=false"), `{"text":"x","typos":false,"limit":10,"rerank":false,"highlight":true}`},
+		{strings.Fields("x --now 2026-02-12T08:00:00+09:00 --around yesterday"),
+			`{"text":"x","limit":10,"around":{"from":"2026-02-10T15:00:00.000Z","to":"2026-02-11T15:00:00.000Z"},` +
+				`"now":"2026-02-12T08:00:00+09:00","highlight":true}`},
 		{strings.Fields("x --neighbors 2"), `{"text":"x","limit":10,"highlight":true,"neighbors":2}`},
 		{strings.Fields("x --understand=false"), `{"text":"x","understand":false,"limit":10,"highlight":true}`},
 		{[]string{"x", "--vector-file", raw, "--mode", "hybrid", "--min-similarity", "0"},
@@ -183,5 +186,15 @@ func TestHitTable(t *testing.T) {
 		back.Hits[0].Highlights[0] != hits[0].Highlights[0] ||
 		strings.ContainsAny(got.out, "\x1b\u009b") {
 		t.Errorf("JSON: %v, %q", err, got.out)
+	}
+}
+
+func TestSearchRefusesAUsersTimeWithoutAnOffset(t *testing.T) {
+	url, body := searchable(t)
+	for _, now := range []string{"2026-02-12T08:00:00", "2026-02-12", ""} {
+		got := snipctl(t, url, "", "search", "notes", "x", "--now", now)
+		if got.code != exitUsage || !strings.Contains(got.errOut, "offset") || *body != "" {
+			t.Errorf("--now %q: %+v, sent %s", now, got, *body)
+		}
 	}
 }

@@ -46,7 +46,7 @@
  * @typedef {{
  *   id: string, index: number, score: number, relevance?: number, similarity?: number, text_score?: number,
  *   title_matched?: boolean, content: string, highlights?: string[], title: string, owner?: Owner,
- *   metadata: Record<string, unknown>, updated_at?: string, page?: number,
+ *   metadata: Record<string, unknown>, created_at?: string, updated_at?: string, page?: number,
  * }} Hit
  */
 /**

@@ -3,7 +3,7 @@
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
 import { currentOf, headline, isGenerated, reservedFields, tagsOf, withHistories } from "./facts.js";
-import { ago, nameClass, ownerName } from "./format.js";
+import { ago, moment, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
@@ -313,8 +313,19 @@ function tags(hit, narrow) {
     ...tagButtons(hit, narrow),
     ...simple.slice(0, mostTags).map(([field, value]) => tagButton(field, String(value), `${field}: ${value}`, narrow)),
   ];
-  const time = !hit.title && hit.updated_at && h("small", null, ago(hit.updated_at));
+  const time = times(hit);
   return (buttons.length > 0 || time) && h("div.tags", null, buttons, time);
+}
+
+/**
+ * When a hit's document was created, which is when a chat took place, and its last change if that reads differently.
+ * An imported file with a title has neither, because the time of an upload says little about its text.
+ * @param {Hit} hit
+ */
+function times({ title, metadata, created_at: created, updated_at: updated }) {
+  if (!created || !updated || (title && metadata?._import)) return false;
+  const text = ago(created) === ago(updated) ? ago(created) : `Created ${ago(created)} · changed ${ago(updated)}`;
+  return h("small", { title: `Created ${moment(created)}` }, text);
 }
 
 /** @param {Hit | import("./api.js").Document} one @param {(field: string, value: string) => void} narrow */

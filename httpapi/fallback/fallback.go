@@ -9,6 +9,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
@@ -42,6 +44,15 @@ func Recall(
 	ctx context.Context, cl *client.Client, collection string, in wire.RecallInput, opts ...client.ReadOption,
 ) (out *wire.RecallResult, warning string, err error) {
 	out, meta, err := cl.Recall(ctx, collection, in, opts...)
+	if !in.Now.IsZero() && (refusesField(err) || lacksRoute(err)) {
+		in.Now = time.Time{}
+		out, warning, err = Recall(ctx, cl, collection, in, opts...)
+		if err == nil {
+			const note = "the database is of an older release, so it reads the query's dates in UTC"
+			out.Warning = strings.TrimSuffix(note+"; "+out.Warning, "; ")
+		}
+		return out, warning, err
+	}
 	if in.BySaved && refusesField(err) {
 		out, meta, err = cl.Recall(ctx, collection, byLastChange(in), opts...)
 	}

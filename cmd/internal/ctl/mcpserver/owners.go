@@ -134,7 +134,7 @@ func (m *memories) named(ctx context.Context, c caller, givenOwner, id string) (
 	if err != nil {
 		return nil, err
 	}
-	search, err := conditions.request(time.Now())
+	search, err := conditions.request(time.Now(), m.zone)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ type searchInput struct {
 	Owners       []string                   `json:"owners,omitempty" jsonschema:"rarely needed: only memories of these owners, as earlier results name them"`
 	Since        string                     `json:"since,omitempty" jsonschema:"only memories that were saved or changed since this day or time, such as 2026-01-31, 2026-01-31T18:00:00Z or 7d (ago)"`
 	Until        string                     `json:"until,omitempty" jsonschema:"only memories that were last saved or changed up to this day (inclusive) or time"`
-	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others; use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
+	Around       string                     `json:"around,omitempty" jsonschema:"prefer memories created in this period, without hiding others (without a query: list only these); use it if the question names a time: 2026-03, 2026-03-14 or 2026-03-01..2026-03-15"`
 	Recency      string                     `json:"recency,omitempty" jsonschema:"prefer new memories, with this half-life, such as 30d; use it to ask for the current state of something"`
 	History      bool                       `json:"history,omitempty" jsonschema:"also find former versions, which have replaced_by; use it to ask what was true earlier"`
 	MinRelevance *float64                   `json:"min_relevance,omitempty" jsonschema:"from 0 to 1: leave out less relevant memories. Rarely needed: the right memory may have a low relevance"`
@@ -68,9 +68,9 @@ type foundMemory struct {
 	// MatchedFormer is set if the query has matched a former version of this memory. It explains a result whose current
 	// text is unrelated to the query, for example after a wrong replacement.
 	MatchedFormer bool `json:"matched_former_version,omitempty"`
-	// Only a former version has these two.
+	// Created is in the user's time zone, if that is known. A current memory lacks it if it would repeat Saved.
 	Created    string `json:"created,omitempty"`
-	ReplacedBy string `json:"replaced_by,omitempty"`
+	ReplacedBy string `json:"replaced_by,omitempty"` // only for a former version
 }
 
 func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searchOutput, error) {
@@ -94,7 +94,7 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	if err != nil {
 		return nil, err
 	}
-	request, err := in.request(now)
+	request, err := in.request(now, m.zone)
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +108,7 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 	}
 	out := &searchOutput{Memories: []foundMemory{}, Corrections: found.Corrections}
 	if found.Understood != nil {
-		out.note("the search understood " + found.Understood.String())
+		out.note("the search understood " + period.Describe(found.Understood, request.Now))
 	}
 	out.note(found.Warning)
 	out.note(forUser(found.advice))
@@ -188,8 +188,8 @@ func parseNext(next string) (began time.Time, cursor string, err error) {
 	return time.UnixMilli(ms), cursor, nil
 }
 
-// request validates the arguments and returns them as a request.
-func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
+// request validates the arguments and returns them as a request. zone is the user's time zone, or nil.
+func (in *searchInput) request(now time.Time, zone *time.Location) (*wire.RecallInput, error) {
 	limit := foundMemories
 	if in.Limit > 0 {
 		limit = in.Limit
@@ -201,18 +201,25 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	if in.MinRelevance != nil {
 		r.MinRelevance = *in.MinRelevance
 	}
+	parseAround := period.Parse
+	if zone != nil {
+		now = now.In(zone)
+		r.Now = now
+		parseAround = period.ParseLocal
+	}
 	for _, argument := range []struct {
 		name, text string
+		parse      func(string, time.Time) (period.Period, error)
 		set        func(period.Period)
 	}{
-		{"since", in.Since, func(p period.Period) { r.SavedSince = &wire.Time{Time: p.Start} }},
-		{"until", in.Until, func(p period.Period) { r.SavedBefore = &wire.Time{Time: p.End} }},
-		{"around", in.Around, func(p period.Period) { r.Around = p.Around() }},
+		{"since", in.Since, period.Parse, func(p period.Period) { r.SavedSince = &wire.Time{Time: p.Start} }},
+		{"until", in.Until, period.Parse, func(p period.Period) { r.SavedBefore = &wire.Time{Time: p.End} }},
+		{"around", in.Around, parseAround, func(p period.Period) { r.Around = p.Around() }},
 	} {
 		if argument.text == "" {
 			continue
 		}
-		p, err := period.Parse(argument.text, now)
+		p, err := argument.parse(argument.text, now)
 		if err != nil {
 			return nil, fmt.Errorf("%s %w", argument.name, err)
 		}
@@ -227,11 +234,12 @@ func (in *searchInput) request(now time.Time) (*wire.RecallInput, error) {
 	}
 	if query := strings.TrimSpace(in.Query); query == "" || query == "*" {
 		r.Text = ""
+		r.Now = time.Time{} // a list doesn't need it, and an older node would refuse it
 		// Without a query, there is no ranking that could prefer the period in "around", so the period becomes a
 		// filter.
 		if r.Around != nil {
-			r.SavedSince = cmp.Or(r.SavedSince, r.Around.From)
-			r.SavedBefore = cmp.Or(r.SavedBefore, r.Around.To)
+			r.CreatedSince = r.Around.From
+			r.CreatedBefore = r.Around.To
 		}
 	}
 	var err error
@@ -262,8 +270,9 @@ func (m *memories) shown(f *wire.Fact) foundMemory {
 	if memory.Partial {
 		memory.Index = new(f.Index)
 	}
-	if f.ReplacedBy != "" {
-		memory.Created = f.CreatedAt.Format(time.RFC3339)
+	created := f.CreatedAt.In(cmp.Or(m.zone, time.UTC)).Format(time.RFC3339)
+	if f.ReplacedBy != "" || created != memory.Saved {
+		memory.Created = created
 	}
 	if f.Relevance != nil {
 		// Weak follows from the rounded value, so that it agrees with the number that the model sees.

@@ -41,11 +41,13 @@ type Options struct {
 	ReadOnly   bool         // offer only the tools that read
 	Version    string       // the program's version, which is reported to clients
 	Token      string       // the client's token, for ServeStdio; used to derive the ids of new memories
+	// Zone is the user's time zone, or nil if it is unknown. ServeHTTP ignores it, because it serves many users.
+	Zone *time.Location
 }
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
-	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners}
+	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners, zone: o.Zone}
 	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl, token: o.Token} }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)

@@ -41,16 +41,29 @@ var calendarLayouts = []struct {
 }
 
 // Parse reads a year, a month, a day, a time, an age such as "7d" or "3 days ago", or two of these with ".." or
-// "/" between them. A time without a zone is in UTC.
-func Parse(text string, now time.Time) (Period, error) {
+// "/" between them. Days, and times without an offset, are in UTC.
+func Parse(text string, now time.Time) (Period, error) { return parser{now: now.UTC()}.parse(text) }
+
+// ParseLocal is Parse with the days of now's location. An age of whole days, such as "3 days ago", stands for that
+// calendar day, because a search that has the user's time gives the period sharp edges.
+func ParseLocal(text string, now time.Time) (Period, error) {
+	return parser{now: now, agesAreDays: true}.parse(text)
+}
+
+type parser struct {
+	now         time.Time // its location decides when days begin
+	agesAreDays bool
+}
+
+func (r parser) parse(text string) (Period, error) {
 	// Try the whole text first, because a day such as 2026/01/31 contains a separator.
-	if p, ok := parseOne(text, now); ok {
+	if p, ok := r.parseOne(text); ok {
 		return p, nil
 	}
 	for _, separator := range []string{"..", " to ", "/"} {
 		from, to, _ := strings.Cut(text, separator)
-		first, firstOK := parseOne(from, now)
-		last, lastOK := parseOne(to, now)
+		first, firstOK := r.parseOne(from)
+		last, lastOK := r.parseOne(to)
 		if firstOK && lastOK && !last.End.Before(first.Start) {
 			return Period{first.Start, last.End}, nil
 		}
@@ -58,33 +71,69 @@ func Parse(text string, now time.Time) (Period, error) {
 	return Period{}, fmt.Errorf("is %.80q; %s", text, examples)
 }
 
-func parseOne(text string, now time.Time) (Period, bool) {
-	const day = 24 * time.Hour
+func (r parser) parseOne(text string) (Period, bool) {
 	text = strings.TrimSpace(text)
 	for _, form := range calendarLayouts {
+		zone := r.now.Location()
+		if isInstant := form.years+form.months+form.days == 0; isInstant {
+			zone = time.UTC
+		}
 		for _, layout := range form.layouts {
-			if t, err := time.Parse(layout, text); err == nil {
+			if t, err := time.ParseInLocation(layout, text, zone); err == nil {
 				return Period{t, t.AddDate(form.years, form.months, form.days)}, true
 			}
 		}
 	}
 	text = strings.ToLower(text)
-	switch today := now.UTC().Truncate(day); text {
+	switch text {
 	case "now":
-		return Period{now, now}, true
+		return Period{r.now, r.now}, true
 	case "today":
-		return Period{today, today.Add(day)}, true
+		return r.daysAgo(0), true
 	case "yesterday":
-		return Period{today.Add(-day), today}, true
+		return r.daysAgo(1), true
 	}
 	for _, prefix := range []string{"last ", "past "} {
 		if rest, found := strings.CutPrefix(text, prefix); found {
 			age, ok := ParseAge(rest)
-			return Period{now.Add(-age), now}, ok
+			return Period{r.ago(age).Start, r.now}, ok
 		}
 	}
 	age, ok := ParseAge(strings.TrimSuffix(text, " ago"))
-	return Period{now.Add(-age), now.Add(-age)}, ok
+	return r.ago(age), ok
+}
+
+// ago returns the instant or the day that an age stands for.
+func (r parser) ago(age time.Duration) Period {
+	const day = 24 * time.Hour
+	if r.agesAreDays && age%day == 0 {
+		return r.daysAgo(int(age / day))
+	}
+	return Period{r.now.Add(-age), r.now.Add(-age)}
+}
+
+// daysAgo returns the calendar day that is so many days before today.
+func (r parser) daysAgo(days int) Period {
+	year, month, today := r.now.Date()
+	midnight := func(day int) time.Time { return time.Date(year, month, day, 0, 0, 0, 0, r.now.Location()) }
+	return Period{midnight(today - days), midnight(today - days + 1)}
+}
+
+// Describe is Understood.String with the days that the node has read. userTime is the search's field now, or zero.
+func Describe(u *wire.Understood, userTime time.Time) string {
+	if u.Around == nil || u.Around.From == nil || u.Around.To == nil {
+		return u.String()
+	}
+	_, offsetSeconds := userTime.Zone()
+	offset := time.Duration(offsetSeconds) * time.Second
+	from := u.Around.From.Add(offset)
+	// A period that doesn't begin at the user's midnight comes from an older node, which has read days in UTC.
+	if !from.Equal(from.Truncate(24 * time.Hour)) {
+		return u.String()
+	}
+	shifted := *u
+	shifted.Around = Period{from, u.Around.To.Add(offset)}.Around()
+	return shifted.String()
 }
 
 var (

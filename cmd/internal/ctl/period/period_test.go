@@ -36,3 +36,22 @@ func TestParsePeriod(t *testing.T) {
 		}
 	}
 }
+
+func TestParseLocal(t *testing.T) {
+	now := time.Date(2026, 3, 15, 18, 0, 0, 0, time.FixedZone("", -8*3600)) // 16 March in UTC
+	for text, want := range map[string]string{
+		"yesterday":            "03-14 00 03-15 00",
+		"2026-02":              "02-01 00 03-01 00",
+		"3 days ago":           "03-12 00 03-13 00",
+		"7d..2026-03-10":       "03-08 00 03-11 00",
+		"last week":            "03-08 00 03-15 18",
+		"past 2 hours":         "03-15 16 03-15 18",
+		"2026-03-14T18:00:00Z": "03-14 10 03-14 10",
+	} {
+		p, err := ParseLocal(text, now)
+		got := p.Start.In(now.Location()).Format("01-02 15 ") + p.End.In(now.Location()).Format("01-02 15")
+		if got != want || err != nil {
+			t.Errorf("%q: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+}

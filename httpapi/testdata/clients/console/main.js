@@ -143,6 +143,15 @@ assert.equal((await api("GET", "notes/docs/raft.md")).metadata.lang, "en");
 assert.equal((await api("GET", "notes/docs/ada")).metadata.born, 1815);
 assert.equal((await api("GET", "notes/docs/crane")).snippets[0].content, "The hoist needs oil.");
 
+// A hit shows when its chat took place, although the chat was tagged since.
+const oldChat = { title: "Payments", content: "We chose Stripe.", created_at: "2020-03-03T12:00:00Z" };
+await api("PUT", "notes/docs/chat", oldChat);
+await api("PATCH", "notes/docs/chat", { metadata: { summarised: true } });
+await go(page, "#/notes?q=Stripe", "notes");
+await page.getByText(/^Created Mar \d, 2020 · changed/).waitFor();
+await api("DELETE", "notes/docs/chat");
+await go(page, "#/notes", "notes");
+
 // A search, with the keyboard only.
 await see(page, "Last changed");
 await check(page, "the collection");
