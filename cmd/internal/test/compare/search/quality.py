@@ -8,6 +8,7 @@ from pathlib import Path
 from statistics import mean
 
 import readers
+from days import find_yesterday
 from metrics import LIMIT, ndcg, recall
 from node import MINILM, RERANKER, Node, serve
 from readers import DataSet, Hit, Query
@@ -20,7 +21,7 @@ SETS = {
     "cosqa": ("CoSQA: Python functions", readers.cosqa),
     "xquad": ("XQuAD: paragraphs of articles", readers.xquad),
 }
-CONVERSATIONS = ("locomo", "longmemeval")
+CONVERSATIONS = ("locomo", "longmemeval", "yesterday")
 MODES = ("text", "vector", "hybrid")
 RERANK_EVERY = 10  # Only every tenth question is reranked. Reranking all would take as long as the rest of the run.
 
@@ -145,12 +146,15 @@ def main() -> None:
     sets = {name: read(args.data) for name, (_, read) in SETS.items() if name in args.sets}
     conversations = readers.locomo(args.data) if "locomo" in args.sets else None
     chats = readers.longmemeval(args.data) if "longmemeval" in args.sets else None
+    days = readers.locomo(args.data) if "yesterday" in args.sets else None
     if sets:
         rank_documents(args.program, args.models, sets)
     if conversations:
         recall_conversations(args.program, args.models, conversations)
     if chats:
         recall_chats(args.program, args.models, chats)
+    if days:
+        find_yesterday(args.program, args.models, days)
 
 
 if __name__ == "__main__":

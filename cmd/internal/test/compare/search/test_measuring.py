@@ -3,12 +3,14 @@
 import os
 import sys
 from collections import Counter
+from datetime import datetime
 from functools import partial
 from pathlib import Path
 
 import numpy as np
 import pytest
 
+import days
 import quality
 import readers
 import tables
@@ -129,3 +131,13 @@ def test_a_node_returns_hits_as_the_readers_name_them() -> None:
         assert quality.search(node, "chat", readers.Query("Lisbon", set()), {"mode": "text"})[0] == (id, 1)
         assert node.cpu_seconds() > 0
         assert node.memory_mib() > 1
+
+
+@pytest.mark.parametrize(("offset", "hour"), days.SETTINGS.values())
+def test_each_of_the_users_days_has_one_chat(offset: int, hour: int) -> None:
+    now = days.users_time(offset, hour)
+    chats = days.dated([{"id": str(number)} for number in range(4)], 1, now)
+    times = [datetime.fromisoformat(chat["created_at"]) for chat in chats]
+    assert now.hour == hour
+    assert [(now.date() - time.date()).days for time in times] == [2, 1, 0, 3]
+    assert max(times) < now
