@@ -1,6 +1,7 @@
 package client
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -83,6 +84,8 @@ type callConfig struct {
 	force          bool
 	waitEmbedded   bool
 	noCreate       bool
+	create         bool
+	newMetadata    json.RawMessage
 	owner          *wire.Owner
 }
 
@@ -178,6 +181,16 @@ func WaitEmbedded() WriteOption {
 // CreateDocument, Batch and ImportFile.
 func NoCreateCollection() WriteOption {
 	return writeOption(func(cfg *callConfig) { cfg.noCreate = true })
+}
+
+// CreateIfMissing makes AppendSnippets create the document if it doesn't exist, with the snippets and with metadata,
+// which may be nil. An existing document keeps its own metadata. The call may then make several writes, so it takes
+// neither IdempotencyKey nor a condition such as IfMatch. Other calls ignore this option.
+func CreateIfMissing(metadata json.RawMessage) WriteOption {
+	return writeOption(func(cfg *callConfig) {
+		cfg.create = true
+		cfg.newMetadata = metadata
+	})
 }
 
 func readConfig(opts []ReadOption) *callConfig {

@@ -88,10 +88,3 @@ func (c *Client) CountMostFrequent(
 	q.Set(wire.ParamLimit, strconv.Itoa(limit))
 	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
 }
-
-// AppendSnippets adds snippets to the end of a document. Concurrent appends are safe.
-func (c *Client) AppendSnippets(
-	ctx context.Context, coll, id string, in wire.SnippetsInput, opts ...WriteOption,
-) (*wire.Document, Meta, error) {
-	return write[wire.Document](ctx, c, http.MethodPost, path("collections", coll, "docs", id, "snippets"), in, opts)
-}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -72,5 +73,17 @@ func TestFailedSearchHasNoOutcome(t *testing.T) {
 	_, _, err := cl.Search(t.Context(), "c", wire.SearchInput{Text: "\xff"})
 	if err == nil || !strings.Contains(err.Error(), `invalid UTF-8 within "/text"`) {
 		t.Errorf("bytes that are no text: %v", err)
+	}
+}
+
+// In UTC, the user's yesterday would be another day.
+func TestNowIsSentWithItsOffset(t *testing.T) {
+	now := time.Date(2026, 2, 12, 8, 0, 0, 0, time.FixedZone("", 9*60*60))
+	for _, in := range []any{wire.SearchInput{Now: now}, wire.SearchInput{Now: now, Vector: wire.Floats{1}},
+		wire.RecallInput{Now: now}} {
+		body, err := encode(in)
+		if err != nil || !strings.Contains(string(body), `"now":"2026-02-12T08:00:00+09:00"`) {
+			t.Errorf("%T is sent as %s: %v", in, body, err)
+		}
 	}
 }
