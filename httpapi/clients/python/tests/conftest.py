@@ -47,8 +47,8 @@ class Blocking:
     def collection(self, *args: Any, **more: Any) -> Blocking:
         return Blocking(self.loop, self.target.collection(*args, **more))
 
-    def for_owner(self, owner: Any) -> Blocking:
-        return Blocking(self.loop, self.target.for_owner(owner))
+    def for_owner(self, owner: Any, **more: Any) -> Blocking:
+        return Blocking(self.loop, self.target.for_owner(owner, **more))
 
     def __getattr__(self, name: str) -> Any:
         async def call(*args: Any, **more: Any) -> Any:

@@ -52,7 +52,9 @@ async def _outcome(db: Client, call: Call, raw: dict[str, Any]) -> dict[str, str
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", RuntimeWarning)
         try:
-            docs = db.collection(raw["collection"], owner=options.pop("as", None))
+            force_owner = "forced" in options or None
+            owner = options.pop("forced" if force_owner else "as", None)
+            docs = db.collection(raw["collection"], owner=owner, force_owner=force_owner)
             result = await _completed(call(docs, Request(raw["call"], raw["id"], Path(raw["file"]), options)))
         except (snipdb.Error, TypeError, ValueError) as error:
             return {"refusal": repr(error)}
@@ -73,7 +75,7 @@ def _value(name: str, value: Any) -> Any:
     """Convert a condition from JSON to the value that a Python program would pass."""
     if not value:
         return value
-    if name in ("as", "owner"):
+    if name in ("as", "forced", "owner"):
         return (value["type"], value["id"])
     if name == "owners":
         return [_value("owner", owner) for owner in value]

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import pickle
 from base64 import b64decode
 from dataclasses import astuple, field, fields, is_dataclass, make_dataclass
+from typing import Any
 
 import httpx
 import pytest
@@ -75,6 +77,49 @@ def test_pages_leave_pickles_working_both_ways(monkeypatch: pytest.MonkeyPatch, 
         assert pickle.loads(new_pickle) == released(*names)  # noqa: S301
         old_pickle = pickle.dumps(released(*names))
     assert [pickle.loads(saved).page for saved in (old_pickle, new_pickle)] == [None, 9]  # noqa: S301
+
+
+def test_a_fact_keeps_its_neighbors_in_a_pickle() -> None:
+    values: list[Any] = RELEASED["Fact"].split()
+    fact: Any = snipdb.Fact(*values)
+    fact.after = [snipdb.Neighbor("next", 1, 2, None)]
+    assert pickle.loads(pickle.dumps(fact)).after == fact.after  # noqa: S301
+    released = snipdb.Fact.__new__(snipdb.Fact, (9, None))  # what a pickle without neighbors calls
+    assert (released.page, released.before, released.after) == (9, (), ())
+
+
+@pytest.mark.parametrize("name", RELEASED)
+def test_to_dict_has_every_field(name: str) -> None:
+    names = RELEASED[name].split()
+    result = getattr(snipdb, name)(**{name: name for name in names})
+    assert json.loads(json.dumps(result.to_dict())).items() >= {name: name for name in names}.items()
+
+
+@pytest.mark.parametrize(("call", "key"), [("search", "hits"), ("recall", "facts")])
+def test_a_result_is_complete_as_json_and_when_printed(notes: Any, call: str, key: str) -> None:
+    slides = ["# Slide 1\n\nhook", "# Slide 3: Costs\n\ncrane"]
+    doc = notes.put("a.pptx", slides, metadata={"format": "powerpoint"}, owner=("user", "ana"))
+    found = getattr(notes, call)("crane", neighbors=1)
+    sent = json.loads(json.dumps(found.to_dict()))
+    assert (sent[key], sent["warning"], sent["corrections"]) == ([found[0].to_dict()], "", [])
+    expected = {
+        "slide": 3,
+        "before": [{"text": slides[0], "index": 0, "page": None, "slide": 1}],
+        "after": [],
+        "created_at": doc.created_at.isoformat(),
+        "owner": {"type": "user", "id": "ana"},
+    }
+    assert {name: sent[key][0][name] for name in expected} == expected
+    for part in ("slide=3", "before=[Neighbor(", f"created_at={doc.created_at!r}"):
+        assert part in repr(found)
+    assert "vector" not in repr(found)
+
+
+def test_nested_results_become_json(notes: Any) -> None:
+    notes.put("n1", "text", owner=("user", "ana"))
+    assert notes.page().to_dict()["documents"][0]["owner"] == {"type": "user", "id": "ana"}
+    folder = snipdb.FolderResult({"a.md": snipdb.FileResult(1, 2, ["a.md"], [])})
+    assert folder.to_dict()["files"]["a.md"]["snippets"] == 2
 
 
 @pytest.mark.parametrize("name", ["Fact", "Hit"])

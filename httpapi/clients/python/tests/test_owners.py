@@ -63,6 +63,50 @@ def test_writes_of_several_requests_keep_to_the_owner(db: Any, name: str) -> Non
     assert [doc.embedded for doc in embedded.for_owner(None).list()] == [True, True]
 
 
+RECORDS: dict[str, Callable[[Any], object]] = {
+    "mapping": lambda notes: notes.put_many([{"id": "x", "text": "new", "owner": A2}]),
+    "export": lambda notes: notes.put_many([{"id": "x", "snippets": [{"content": "new"}], "owner": A2.to_dict()}]),
+    "export in capitals": lambda notes: notes.put_many(
+        [{"id": "x", "snippets": [{"content": "new"}], "owner": A1.to_dict(), "Owner": A2.to_dict()}]
+    ),
+    "Document": lambda notes: notes.put_many([snipdb.Document("x", ["new"], owner=A2)]),
+    "batch": lambda notes: notes.batch([{"op": "put", "id": "x", "text": "new", "owner": A2}]),
+}
+
+
+@pytest.mark.parametrize("write", RECORDS.values(), ids=RECORDS)
+@pytest.mark.parametrize(
+    "case",
+    [(True, A1, "is stored under the owner of this collection"), (None, A2, "force_owner=True"), (False, A2, "")],
+    ids=["forced", "default", "allowed"],
+)
+def test_a_record_names_another_owner(
+    db: Any, name: str, write: Any, case: Any, recwarn: pytest.WarningsRecorder
+) -> None:
+    force_owner, owner, warning = case
+    everybody = db.collection(name, ids="per_owner")
+    everybody.put("x", "old", owner=A2)
+    write(everybody.for_owner(A1, force_owner=force_owner))
+    assert texts(everybody) == {(A2, "x"): "old", (owner, "x"): "new"}
+    shown = [str(one.message) for one in recwarn if one.category is RuntimeWarning]
+    assert [warning in text for text in shown] == ([True] if warning else [])
+
+
+def test_a_forced_owner_stays() -> None:
+    """The table in cmd/internal/test/reach tries each call on documents with a forced owner."""
+    with snipdb.Client("http://n1:8001") as db:
+        with pytest.raises(ValueError, match="needs an owner"):
+            db.collection("notes").for_owner(None, force_owner=True)
+        forced = db.collection("notes", owner=A1, force_owner=True)
+        for same in (forced, forced.for_owner(A1), pickle.loads(pickle.dumps(forced))):  # noqa: S301
+            assert repr(same).endswith("owner=('agent', 'a1'), force_owner=True)")
+            with pytest.raises(ValueError, match="can't name"):
+                same.count(owners=[A1, A2])
+        for owner, force_owner in ((A2, None), (A2, True), (None, None), (A1, False)):
+            with pytest.raises(ValueError, match="for_owner can't change"):
+                forced.for_owner(owner, force_owner=force_owner)
+
+
 def test_ids_are_fixed(db: Any, name: str) -> None:
     db.collection(name).put("x", "text")
     with pytest.raises(snipdb.Error, match="exists with ids='global'") as caught:

@@ -46,7 +46,8 @@ class SnipdbVectorStore(VectorStore):
 
         An empty text, such as a blank page, is stored with its metadata, but no search finds it.
         """
-        if self.collection.for_owner(other.get("owner")).owner not in (None, self.collection.owner):
+        owner = other.get("owner")
+        if owner is not None and self.collection.for_owner(owner).owner not in (None, self.collection.owner):
             raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         texts = list(texts)
         if not texts:

@@ -85,7 +85,8 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         return self._collection
 
     def add(self, nodes: Sequence[BaseNode], **other: Any) -> list[str]:
-        if self._collection.for_owner(other.get("owner")).owner not in (None, self._collection.owner):
+        owner = other.get("owner")
+        if owner is not None and self._collection.for_owner(owner).owner not in (None, self._collection.owner):
             raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         return self._collection.put_many(
             {

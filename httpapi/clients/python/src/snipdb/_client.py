@@ -16,7 +16,7 @@ from ._calls import Callback, Reply, Send, Shielded, Steps
 from ._cluster import Cluster
 from ._collection import Calls, Documents
 from ._conditions import OwnerPair
-from ._data import CollectionInfo, Document, Id, Ids, Quota
+from ._data import CollectionInfo, Document, Id, Ids, Quota, as_owner
 from ._http import AsyncConnections, Connections, options
 from ._scope import Consistency
 from ._settings import Settings, list_collections
@@ -93,15 +93,26 @@ class _Collection(Generic[C]):
         self._client = client
         self._calls = calls
         self.name = calls.name
-        self.owner = calls.owner
+        self.owner = as_owner(calls.owner)
 
-    def for_owner(self: S, owner: OwnerPair | None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
-        """Return the same collection, with the same settings, for another owner or for none. This sends no request."""
-        return type(self)(self._client, self._calls.for_owner(owner))
+    def for_owner(self: S, owner: OwnerPair | None, *, force_owner: bool | None = None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+        """Return the same collection, with the same settings, for another owner or for none. This sends no request.
+
+        `force_owner` is as in Client.collection. A collection that forces its owner can't be opened for anybody else.
+        """
+        if self._calls.force_owner:
+            if as_owner(owner) != self.owner or force_owner is False:
+                raise ValueError(
+                    f"the collection has force_owner=True for {self.owner!r}, which for_owner can't change. Call it on "
+                    "the collection without an owner"
+                )
+            force_owner = True
+        return type(self)(self._client, self._calls.for_owner(owner, force_owner=force_owner))
 
     def __repr__(self) -> str:
         owner = f", owner={tuple(self.owner)!r}" if self.owner else ""
-        return f"{self._client!r}.collection({self.name!r}{owner})"
+        force = "" if self._calls.force_owner is None else f", force_owner={self._calls.force_owner!r}"
+        return f"{self._client!r}.collection({self.name!r}{owner}{force})"
 
 
 class Collection(_Collection["Client"]):
@@ -272,6 +283,7 @@ class _Client(Generic[H, C]):
         name: str,
         *,
         owner: OwnerPair | None = None,
+        force_owner: bool | None = None,
         ids: Ids | None = None,
         embedder: str | None = None,
         analyzer: str | None = None,
@@ -289,6 +301,11 @@ class _Client(Generic[H, C]):
         embedder is one that the nodes know. With ids="per_owner", each owner has its own ids; that is fixed when the
         collection is created. With create_collection=False, only `create` creates it, and a write to a missing
         collection is the error "not_found".
+
+        The owner is only a default, unless you pass force_owner=True. Then every call reads and writes only that
+        owner's documents: an argument that names another owner raises ValueError, and a record or a file that names
+        one is stored under the collection's owner. By default, such a record in put_many or batch goes to the owner
+        that it names, with a RuntimeWarning. force_owner=False turns that warning off.
         """
         settings = {
             "embedder": embedder,
@@ -302,7 +319,7 @@ class _Client(Generic[H, C]):
             "quota": quota,
         }
         wanted = Settings(self._cluster, name, settings, may_create=create_collection)
-        return self._collection_type(self, Calls(self._cluster, wanted, owner))
+        return self._collection_type(self, Calls(self._cluster, wanted, owner, force_owner=force_owner))
 
 
 class Client(_Client[Connections, Collection]):

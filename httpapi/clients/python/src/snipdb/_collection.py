@@ -6,7 +6,7 @@ import json
 import math
 import random
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime, timedelta
 from threading import Event
 from time import monotonic
@@ -20,6 +20,7 @@ from ._conditions import (
     chosen_owner,
     id_portions,
     named_owners,
+    now_json,
     owner_query,
     read_query,
     time_conditions,
@@ -79,6 +80,9 @@ OPERATION_FIELDS = {
 }
 
 MAX_PAGE = 1000  # documents of a listing
+# How often an append with create=True tries to append and then to create. A second round means that another writer has
+# just created the document, and a third that it was also deleted again.
+MAX_CREATE_ROUNDS = 3
 
 LOST_VECTORS_WARNING = (
     'documents that had vectors are stored in "{}" without them, and it has no embedder. Before you delete the '
@@ -98,6 +102,17 @@ JSON_OWNER_WARNING = (
 OTHER_OWNER_WARNING = (
     "lines of an export are stored under the owners that they name, and not under that of this collection. To change "
     'their owner, remove their "owner"'
+)
+
+RECORD_OWNER_WARNING = "a record names another owner than this collection has, so it changes that owner's document"
+
+FORCE_ADVICE = (
+    "To keep all records to the collection's owner, open it with force_owner=True; to allow other owners without this "
+    "warning, with force_owner=False"
+)
+
+FORCED_OWNER_WARNING = (
+    "a record names another owner, but is stored under the owner of this collection, which has force_owner=True"
 )
 
 
@@ -226,14 +241,23 @@ class Calls(FactCalls, UploadCalls):
         model: str | None = None,
         wait: Literal["embedded"] | None = None,
         split: bool = False,
+        create: bool = False,
+        metadata: Mapping[str, Any] | None = None,
     ) -> Steps[None]:
-        """Add texts to the end of a document. Concurrent appends are safe: none is lost."""
+        """Add texts to the end of a document. Concurrent appends are safe: none is lost.
+
+        If the document doesn't exist, the error is "not_found", so that a late write doesn't bring back a deleted one.
+        With create=True, it is created instead, with these texts and `metadata`. An existing document keeps its own
+        metadata.
+        """
         id = identifier(id)
-        body = given({"snippets": snippets(as_texts(text), vectors, model), "split": split or None})
-        request = self._request("POST", f"{doc_path(id)}/snippets", body, query={"wait": wait} if wait else None)
-        vector_wait = VectorWait(self, only_texts=True)
-        reply = yield from self._by_id(request, check=id)
-        yield from vector_wait.after(reply, [(self.owner, [id])])
+        if metadata is not None and not create:
+            raise ValueError("metadata is for a new document, and needs create=True. To change metadata, use update")
+        doc = self._input(text, metadata=metadata, vectors=vectors, model=model, split=split)
+        if create:
+            yield from self._append_or_create(id, doc, wait)
+        else:
+            yield from self._append(id, doc, wait)
 
     def put_many(
         self, documents: Iterable[Given] | AsyncIterable[Given], *, wait: Literal["embedded"] | None = None
@@ -246,7 +270,7 @@ class Calls(FactCalls, UploadCalls):
 
         If the collection was opened with an owner, a Document that you have read is stored under the collection's
         owner, not under its previous owner. To choose another owner, set the Document's `owner` yourself, or name the
-        owner in a mapping.
+        owner in a mapping. That causes a RuntimeWarning; see `force_owner` of Client.collection.
 
         Putting a Document that was returned without its texts raises ValueError. Copying a Document that was read
         without its vectors leaves the copy without vectors. That causes a RuntimeWarning, unless the collection has an
@@ -380,6 +404,7 @@ class Calls(FactCalls, UploadCalls):
         understand: bool | None = None,
         recency: timedelta | str | None = None,
         around: tuple[datetime | str | None, datetime | str | None] | None = None,
+        now: datetime | str | None = None,
         partial: bool = False,
         approximate: bool = False,
         exact: bool = False,
@@ -393,6 +418,8 @@ class Calls(FactCalls, UploadCalls):
         `recency` is a half-life, and `around` the beginning and the end of a period. With `partial`, shards that
         are down are left out, and `missing_shards` of the result names them. With `neighbors`, each hit has that many
         adjacent texts in `before` and in `after`.
+
+        `now` is the user's time, and must have the user's offset. "Yesterday" in the text is then the user's yesterday.
         """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
@@ -424,6 +451,7 @@ class Calls(FactCalls, UploadCalls):
             "understand": understand,
             "recency": f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
             "around": None if around is None else given(dict(zip(("from", "to"), around, strict=True))),
+            "now": now_json(now),
             "partial": partial or None,
             "approximate": approximate or None,
             "exact": exact or None,
@@ -758,6 +786,33 @@ class Calls(FactCalls, UploadCalls):
             stored.embedded = yield from steps
         return stored
 
+    def _append(self, id: str, doc: Mapping[str, Any], wait: str | None) -> Steps[None]:
+        """Append the texts of `doc`, which is the body of a put."""
+        body = given({"snippets": doc["snippets"], "split": doc.get("split")})
+        request = self._request("POST", f"{doc_path(id)}/snippets", body, query={"wait": wait} if wait else None)
+        vector_wait = VectorWait(self, only_texts=True)
+        reply = yield from self._by_id(request, check=id)
+        yield from vector_wait.after(reply, [(self.owner, [id])])
+
+    def _append_or_create(self, id: str, doc: dict[str, Any], wait: str | None) -> Steps[None]:
+        """Append the texts of `doc`, or put it if there is no such document.
+
+        The put is conditional, so only one of several concurrent writers creates the document, and the others append.
+        It has the texts, so a refusal of them leaves no empty document behind.
+        """
+        for _ in range(MAX_CREATE_ROUNDS):
+            with _ignoring_refusal("not_found"):
+                yield from self._append(id, doc, wait)
+                return
+            with _ignoring_refusal("already_exists"):
+                yield from self._put(id, doc, wait=wait, new=True)
+                return
+        if self.owner:  # ids are global: the id is taken, but this owner can't append to the document
+            detail = f"the id {id!r} is taken by another owner's document. Use another id, or ids per owner"
+            raise Error(detail, code="owner_conflict", outcome="not_applied", status=409)
+        detail = f"others keep creating and deleting the document {id!r}; try again"
+        raise Error(detail, code="write_conflict", outcome="not_applied", status=409)
+
     def _send(self, request: Import, vector_wait: VectorWait | None) -> Steps[None]:
         """Send the lines of an import."""
         lines = [*request.lines, *request.too_large]
@@ -808,6 +863,7 @@ class Calls(FactCalls, UploadCalls):
         owner = fields.pop("owner", None)
         if op != "put":  # in a put, the owner is a field to store; in other operations, it selects the document
             owner = chosen_owner(owner, self.owner)
+        owner = self._owner_of_record(owner)
         if unknown := fields.keys() - OPERATION_FIELDS[op]:
             raise ValueError(f"the {op} of {id!r} can't have {', '.join(sorted(unknown))}")
         if revision is not None and not revision:  # the nodes would take it for no condition
@@ -854,7 +910,7 @@ class Calls(FactCalls, UploadCalls):
         split: bool = False,
         original_times: Mapping[str, str] | None = None,
     ) -> dict[str, Any]:
-        owner = owner or self.owner
+        owner = chosen_owner(owner or None, self.owner)
         fields = {"title": title, "metadata": metadata, "created_at": created_at, "expires_at": expires_at}
         body = {name: json_value(value, name) for name, value in fields.items()}
         body |= {"snippets": snippets(as_texts(text), vectors, model), "owner": owner_json(owner) if owner else None}
@@ -889,27 +945,45 @@ class Calls(FactCalls, UploadCalls):
                     fields[same] = fields.pop(name)
             if unknown := fields.keys() - PUT_FIELDS:
                 raise ValueError(f"a document has no {', '.join(sorted(unknown))}")
+            if not isinstance(source, Document):
+                fields["owner"] = self._owner_of_record(fields.get("owner"))
             return id, to_json({"id": id, **self._input(fields.pop("text", []), **fields)})
         except (TypeError, ValueError) as error:
             raise type(error)(f"document {id!r}: {error}") from None
 
-    def _owner_of_copy(self, doc: Document) -> Owner | None:
+    def _owner_of_record(self, named: Any, warning: str = RECORD_OWNER_WARNING) -> Any:
+        """Return the owner that applies to a record, or None for the collection's."""
+        if not self.owner or not named or as_owner(named) == self.owner:
+            return named
+        return named if self._may_overrule(warning) else None
+
+    def _may_overrule(self, warning: str) -> bool:
+        """Report whether a record that names another owner than the collection's gets that owner, and warn."""
+        if self.force_owner:
+            self._cluster.warn_once(FORCED_OWNER_WARNING)
+        elif self.force_owner is None:
+            self._cluster.warn_once(f"{warning}. {FORCE_ADVICE}")
+        return not self.force_owner
+
+    def _owner_of_copy(self, doc: Document) -> Any:
         if not self.owner:
             return doc.owner
-        if doc.owner != self.owner and owner_is_in_doubt(doc):
+        if doc.owner != self.owner and owner_is_in_doubt(doc) and not self.force_owner:
             self._cluster.warn_once(COPY_WARNING)
         given: object = doc.owner
-        # A round trip through JSON turns an owner into a list. The client then can't tell whether the program chose
-        # that owner or the Document was read with it.
-        if doc.revision and isinstance(given, list) and tuple(given) != self.owner:
-            self._cluster.warn_once(JSON_OWNER_WARNING)
-        return named_owner(doc)
+        # A round trip through JSON turns an owner into a list or a dict. The client then can't tell whether the program
+        # chose that owner or the Document was read with it.
+        is_from_json = doc.revision and isinstance(given, list | dict)
+        return self._owner_of_record(named_owner(doc), JSON_OWNER_WARNING if is_from_json else RECORD_OWNER_WARNING)
 
     def _export_line(self, id: str, fields: dict[str, Any]) -> bytes:
         if self.owner:
             own = owner_json(self.owner)
-            if fields.setdefault("owner", own) != own:
-                self._cluster.warn_once(OTHER_OWNER_WARNING)
+            fields.setdefault("owner", own)
+            # The line is sent as it is, and the nodes read the names of fields in any case, such as "Owner".
+            for name in [name for name in fields if str(name).lower() == "owner"]:
+                if fields[name] != own and not self._may_overrule(OTHER_OWNER_WARNING):
+                    fields[name] = own
         if "metadata" in fields:
             fields["metadata"] = json_value(fields["metadata"], "metadata")
         times = times_of_copy(fields.pop("original_times", None), fields.get("created_at"))
@@ -934,6 +1008,16 @@ class Calls(FactCalls, UploadCalls):
             total += result[counter]
             if not result["more"]:
                 return int(total)
+
+
+@contextmanager
+def _ignoring_refusal(code: str) -> Iterator[None]:
+    """Suppress a write's error with this code, provided that the write is sure not to be applied."""
+    try:
+        yield
+    except Error as error:
+        if error.code != code or error.outcome != "not_applied":
+            raise
 
 
 def _listing(order: Order | None, order_by: str | None, *, texts: bool, vectors: bool, partial: bool) -> dict[str, Any]:

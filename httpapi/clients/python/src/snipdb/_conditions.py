@@ -2,18 +2,20 @@
 
 An empty list isn't dropped, which would select every document. It is sent, and the node refuses it.
 
-The parameter `own` is the owner of the collection, which applies unless the call names others.
+The parameter `own` is the owner of the collection, which applies unless the call names others. If it is a
+ForcedOwner, naming others is an error.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, TypeAlias
 
 from ._calls import quoted, to_json
-from ._data import Id, Owner, as_owner, owner_json
+from ._data import ForcedOwner, Id, Owner, as_owner, owner_json
 from ._settings import given
 from ._values import json_value
 
@@ -25,6 +27,16 @@ OwnerPair: TypeAlias = Sequence[Id]
 MAX_IDS = 1000
 MAX_IDS_BYTES = 6000
 
+TIME_WITH_OFFSET = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")  # RFC 3339
+
+
+def allowed_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
+    """Return the owner that a call names, if any. Raise ValueError if the collection forces another one."""
+    named = as_owner(owner)
+    if isinstance(own, ForcedOwner) and named not in (None, own):
+        raise ValueError(f"the collection has force_owner=True for {own!r}, so a call can't name {named!r}")
+    return named
+
 
 def chosen_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
     """Return the owner that the call names, or else the collection's owner.
@@ -32,7 +44,7 @@ def chosen_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
     If the collection has no owner, a blank value such as "" raises an error, because ignoring it would apply the call
     to all owners.
     """
-    return own if own and not owner else as_owner(owner)
+    return own if own and not owner else allowed_owner(owner, own)
 
 
 def named_owners(owners: Iterable[OwnerPair] | None, own: Owner | None) -> list[dict[str, str]] | None:
@@ -43,6 +55,8 @@ def named_owners(owners: Iterable[OwnerPair] | None, own: Owner | None) -> list[
     if owners is None:
         return None
     named = [owner_json(owner) for owner in owners]
+    for owner in named:
+        allowed_owner((owner["type"], owner["id"]), own)
     return None if own and not named else named
 
 
@@ -55,7 +69,8 @@ def read_query(
 ) -> dict[str, Any]:
     """Return the query of a list or a count. A query with "owners" must be converted by owners_in_body."""
     named = named_owners(owners, own)
-    query = owner_query(chosen_owner(owner, own if named is None else None)) | given({"owners": named})
+    one = chosen_owner(owner, own) if named is None else allowed_owner(owner, own)
+    query = owner_query(one) | given({"owners": named})
     if where is not None and (conditions := where_json(where)):
         query["filter"] = to_json(conditions)
     return query | {name: time for name, time in times.items() if time}
@@ -81,7 +96,7 @@ def write_query(
     A read drops an empty filter or time. A write sends it for the node to validate, because it may come from an unset
     variable, and dropping it would change too many documents.
     """
-    owner = as_owner(owner)
+    owner = allowed_owner(owner, own)
     if where is None and owner is None and not times:
         return None
     return owner_query(owner or own) | times | ({} if where is None else {"filter": to_json(where_json(where))})
@@ -101,6 +116,20 @@ def time_conditions(
         if type(time) is date or isinstance(time, timedelta):
             raise TypeError(f"{name} is a datetime, such as datetime.now() - timedelta(days=90), not {time!r}")
     return {name: json_value(time, name, allow_missing=False) for name, time in given(times).items()}
+
+
+def now_json(now: datetime | str | None) -> str | None:
+    """Return the user's time in RFC 3339, with its offset.
+
+    Unlike other times, one without a zone isn't taken as local, because a server's zone isn't its user's.
+    """
+    text = now.isoformat() if isinstance(now, datetime) else now
+    if text is None or (isinstance(text, str) and TIME_WITH_OFFSET.fullmatch(text)):
+        return text
+    raise ValueError(
+        'now is the user\'s time with its offset, such as datetime.now(ZoneInfo("Asia/Tokyo")) or '
+        f'"2026-05-08T18:00:00+09:00", not {now!r:.100}'
+    )
 
 
 def owner_query(owner: OwnerPair | None) -> dict[str, Any]:

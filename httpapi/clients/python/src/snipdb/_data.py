@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsIndex, TypeAlias, TypedDict
 from uuid import UUID
 
+from ._results import Result, as_json, attributes_as_json
 from ._values import identifier
 
 if TYPE_CHECKING:
@@ -26,6 +27,19 @@ class Owner(NamedTuple):
 
     type: str
     id: str
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields by name, ready for json.dumps."""
+        return self._asdict()
+
+
+class ForcedOwner(Owner):
+    """Marks the owner of a collection that was opened with force_owner=True. No call may name another owner."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return repr(Owner(*self))
 
 
 class _PicklesTimes:
@@ -53,7 +67,7 @@ class _PicklesTimes:
 
 
 @dataclass(slots=True)
-class Document(_PicklesTimes):
+class Document(_PicklesTimes, Result):
     id: str
     texts: list[str] = field(default_factory=list)
     """Each is searched, and has a vector, on its own."""
@@ -77,7 +91,7 @@ class Document(_PicklesTimes):
 
 
 @dataclass(slots=True)
-class Page:
+class Page(Result):
     """One page of a listing."""
 
     documents: list[Document]
@@ -92,6 +106,10 @@ class Neighbor(NamedTuple):
     index: int  # type: ignore[assignment]  # named like Hit.index, although that hides tuple.index
     page: int | None
     slide: int | None
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields by name, ready for json.dumps."""
+        return self._asdict()
 
 
 # The timestamps of a Hit are plain attributes instead of dataclass fields, because programs pass
@@ -109,8 +127,8 @@ else:
 _HIT_ATTRIBUTES = ("created_at", "updated_at", "expires_at", "page", "slide", "before", "after")
 
 
-@dataclass
-class Hit:
+@dataclass(repr=False)
+class Hit(Result):
     """A text that was found, with the rest of its document."""
 
     id: str
@@ -149,6 +167,9 @@ class Hit:
     """With neighbors=N: the texts before the hit and after it, in the document's order."""
     after: _HitNeighbors = ()
 
+    def _extra_attributes(self) -> Iterable[str]:
+        return _HIT_ATTRIBUTES
+
     def __post_init__(self, *attributes: Any) -> None:
         names: Sequence[str] = _HIT_ATTRIBUTES
         # There are fewer values than names if a subclass has redefined one, such as page, as a field of its own, or if
@@ -164,6 +185,10 @@ class Correction(NamedTuple):
 
     typed: str
     searched: str
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields by name, ready for json.dumps."""
+        return self._asdict()
 
 
 class Hits(list[Hit]):
@@ -183,9 +208,13 @@ class Hits(list[Hit]):
     missing_shards: Sequence[str] = ()
     """With partial=True: the shards that didn't respond, whose documents are missing."""
 
+    def to_dict(self) -> dict[str, Any]:
+        """Return the list as "hits", and all attributes, ready for json.dumps."""
+        return {"hits": as_json(self, "hits"), **attributes_as_json(self, Hits.__annotations__)}
+
 
 @dataclass(slots=True)
-class Change:
+class Change(Result):
     """An event of the change feed: the current state of a document, its deletion, or a reset."""
 
     id: str = ""
@@ -209,7 +238,7 @@ class Quota(TypedDict, total=False):
 
 
 @dataclass(slots=True)
-class Usage:
+class Usage(Result):
     """What is stored, as quotas count it."""
 
     owner: Owner | None
@@ -218,7 +247,7 @@ class Usage:
 
 
 @dataclass(slots=True)
-class CollectionInfo:
+class CollectionInfo(Result):
     """The settings of a collection, and how much it holds."""
 
     name: str
@@ -246,7 +275,7 @@ class CollectionInfo:
 
 
 @dataclass(slots=True)
-class FileResult:
+class FileResult(Result):
     """What put_file has stored."""
 
     documents: int
@@ -262,7 +291,7 @@ class FileResult:
 
 
 @dataclass(slots=True)
-class FolderResult:
+class FolderResult(Result):
     """What put_folder has stored. The keys are paths below the folder."""
 
     files: dict[str, FileResult] = field(default_factory=dict)
@@ -279,6 +308,10 @@ class OperationResult(NamedTuple):
 
     id: str
     revision: int
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the fields by name, ready for json.dumps."""
+        return self._asdict()
 
 
 class _UnreadTexts(list[str]):
@@ -486,16 +519,17 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         relevance=raw.get("relevance"),
         page=raw.get("page"),
         slide=raw.get("slide"),
-        before=[_neighbor(one) for one in raw.get("before", ())],
-        after=[_neighbor(one) for one in raw.get("after", ())],
+        before=neighbors_of(raw, "before"),
+        after=neighbors_of(raw, "after"),
         created_at=parse_time(raw.get("created_at")),
         updated_at=parse_time(raw.get("updated_at")),
         expires_at=parse_time(raw.get("expires_at")),
     )
 
 
-def _neighbor(raw: Mapping[str, Any]) -> Neighbor:
-    return Neighbor(raw["content"], raw["index"], raw.get("page"), raw.get("slide"))
+def neighbors_of(raw: Mapping[str, Any], side: Literal["before", "after"]) -> list[Neighbor]:
+    """Return the neighbors on one side of a hit or a fact in a response."""
+    return [Neighbor(one["content"], one["index"], one.get("page"), one.get("slide")) for one in raw.get(side, ())]
 
 
 def hits(raw: Mapping[str, Any]) -> Hits:

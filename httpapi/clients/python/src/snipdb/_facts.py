@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
 
 from ._calls import Request, Steps
 from ._cluster import log
-from ._conditions import OwnerPair, named_owners
-from ._data import Correction, Id, Metadata, Owner, as_ids, owner_json, owner_of, parse_time
+from ._conditions import OwnerPair, named_owners, now_json
+from ._data import Correction, Id, Metadata, Neighbor, Owner, as_ids, neighbors_of, owner_json, owner_of, parse_time
+from ._results import Result, as_json, attributes_as_json
 from ._scope import Scope
 from ._settings import given
 from ._values import identifier, json_value
@@ -22,37 +23,46 @@ if TYPE_CHECKING:
     from typing_extensions import Self
 
 
-class _HasPlace:
-    """Gives Fact the attributes page and slide, without making them dataclass fields.
+class _HasPlace(Result):
+    """Gives Fact the attributes that place its text in the document, without making them dataclass fields.
 
     They are pickled as an argument of __new__, for the reason given in _PicklesTimes.
     """
 
-    __slots__ = ("page", "slide")
+    __slots__ = ("page", "slide", "before", "after")  # noqa: RUF023  # pickles have them in this order
 
     page: int | None
     """The page in an imported PDF file, counted from 1."""
     slide: int | None
     """The slide in an imported presentation."""
+    before: Sequence[Neighbor]
+    """With neighbors=N: the texts before this one and after it, in the document's order."""
+    after: Sequence[Neighbor]
 
     def __new__(cls, place: object = None, /, *_args: object, **_kwargs: object) -> Self:
         fact = super().__new__(cls)
-        # Unpickling passes (page, slide) as the first argument. An ordinary Fact(...) call passes the id there.
-        numbers = place if isinstance(place, tuple) else (None, None)
-        for name, number in zip(_HasPlace.__slots__, numbers, strict=False):
+        # Unpickling passes the attributes as the first argument, and an older client's pickle has only page and slide.
+        # An ordinary Fact(...) call passes the id there.
+        pickled = place if isinstance(place, tuple) else ()
+        defaults = (None, None, (), ())
+        for name, value in zip(_HasPlace.__slots__, pickled + defaults[len(pickled) :], strict=False):
             with suppress(AttributeError):  # a subclass has a property of that name
-                setattr(fact, name, number)
+                setattr(fact, name, value)
         return fact
 
     def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
         reduced = super().__reduce_ex__(protocol)
         match reduced:
-            case (create, (cls,), (of_subclass, {"page": page, "slide": slide, **slots}), *rest):
-                return create, (cls, (page, slide)), (of_subclass, slots), *rest
+            case (create, (cls,), (of_subclass, dict(slots)), *rest) if slots.keys() >= {*_HasPlace.__slots__}:
+                place = tuple(slots.pop(name) for name in _HasPlace.__slots__)
+                return create, (cls, place), (of_subclass, slots), *rest
         return reduced  # a subclass pickles in its own way
 
+    def _extra_attributes(self) -> Iterable[str]:
+        return _HasPlace.__slots__
 
-@dataclass(slots=True)
+
+@dataclass(slots=True, repr=False)
 class Fact(_HasPlace):
     """A document with one of its texts: the text that matches the question best, or the first if none has matched."""
 
@@ -96,9 +106,13 @@ class Facts(list[Fact]):
     """How many of the searched snippets have no vector, so that a search by meaning misses them."""
     corrections: Sequence[Correction] = ()
 
+    def to_dict(self) -> dict[str, Any]:
+        """Return the list as "facts", and all attributes, ready for json.dumps."""
+        return {"facts": as_json(self, "facts"), **attributes_as_json(self, Facts.__annotations__)}
+
 
 @dataclass(slots=True)
-class Remembered:
+class Remembered(Result):
     """The result of remember."""
 
     id: str
@@ -117,7 +131,7 @@ class Remembered:
 
 
 @dataclass(slots=True)
-class Forgotten:
+class Forgotten(Result):
     """The result of forget."""
 
     forgotten: list[str]
@@ -204,6 +218,8 @@ class FactCalls(Scope):
         min_relevance: float | None = None,
         recency: timedelta | str | None = None,
         around: tuple[datetime | str | None, datetime | str | None] | None = None,
+        now: datetime | str | None = None,
+        neighbors: int = 0,
         rerank: bool | None = None,
         understand: bool | None = None,
         consistency: Literal["session", "local", "linearizable"] | None = None,
@@ -211,8 +227,8 @@ class FactCalls(Scope):
         """Find the current facts for a question, best first. Without a question, list the most recently changed.
 
         If the question matches a former version, the current version is returned instead, provided that it meets the
-        call's conditions. With `history`, former versions are returned as results of their own. openapi.json explains
-        each parameter.
+        call's conditions. With `history`, former versions are returned as results of their own. `now` and `neighbors`
+        work as in a search. openapi.json explains each parameter.
         """
         body = self._fact_body(
             text=text,
@@ -235,6 +251,8 @@ class FactCalls(Scope):
             min_relevance=min_relevance,
             recency=f"{recency.total_seconds():f}s" if isinstance(recency, timedelta) else recency,
             around=None if around is None else given(dict(zip(("from", "to"), around, strict=True))),
+            now=now_json(now),
+            neighbors=neighbors or None,
             rerank=rerank,
             understand=understand,
         )
@@ -298,6 +316,7 @@ def _fact(raw: Mapping[str, Any]) -> Fact:
         current_id=raw.get("current_id"),
         saved_at=parse_time(raw.get("saved_at")),
     )
-    for name in _HasPlace.__slots__:
-        setattr(fact, name, raw.get(name))
+    place = (raw.get("page"), raw.get("slide"), neighbors_of(raw, "before"), neighbors_of(raw, "after"))
+    for name, value in zip(_HasPlace.__slots__, place, strict=True):
+        setattr(fact, name, value)
     return fact

@@ -13,7 +13,7 @@ from ._calls import Reply, Request, Steps, quoted
 from ._cluster import Cluster
 from ._conditions import OwnerPair, id_portions, owner_query, owners_in_body
 from ._copies import OLD_CLUSTER_WARNING, without_refused_time
-from ._data import Id, as_ids, as_owner, document, is_one_id
+from ._data import ForcedOwner, Id, as_ids, as_owner, document, is_one_id
 from ._errors import Error
 from ._settings import Settings
 from ._values import identifier
@@ -35,16 +35,24 @@ class Scope:
     """The base class of a collection's calls."""
 
     _deadline = math.inf
+    force_owner: bool | None = None  # also the value in a collection that an older client has pickled
 
-    def __init__(self, cluster: Cluster, settings: Settings, owner: OwnerPair | None) -> None:
+    def __init__(
+        self, cluster: Cluster, settings: Settings, owner: OwnerPair | None, *, force_owner: bool | None = None
+    ) -> None:
         self._cluster = cluster
         self._settings = settings
         self._path = settings.path
         self.name = settings.name
         self.owner = as_owner(owner)
+        self.force_owner = force_owner
+        if force_owner:
+            if self.owner is None:
+                raise ValueError('force_owner=True needs an owner, such as ("user", "ana")')
+            self.owner = ForcedOwner(*self.owner)
 
-    def for_owner(self: S, owner: OwnerPair | None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
-        return type(self)(self._cluster, self._settings, owner)
+    def for_owner(self: S, owner: OwnerPair | None, *, force_owner: bool | None = None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+        return type(self)(self._cluster, self._settings, owner, force_owner=force_owner)
 
     def until(self, deadline: float) -> Scope:
         """Return a copy whose requests share a deadline."""

@@ -87,6 +87,7 @@ class UploadCalls(Scope):
         query |= {"dates": dates, "decimals": decimals, "wait": "embedded" if wait else None}
         query |= {"name": name, "sync": "true" if sync else None, "all_ids": "true" if wait else None}
         owner = chosen_owner(owner, self.owner)
+        force_owner = self._forces_upload(asked=force_owner)
         query |= _imposed(owner, metadata, expires_at, force_owner=bool(force_owner) if owner_field else force_owner)
         vector_wait = VectorWait(self)
         reply = yield from self._upload(data, given(query), must_force=bool(force_owner))
@@ -133,6 +134,7 @@ class UploadCalls(Scope):
         replace each other, with a RuntimeWarning; `snipctl import` keeps both.
         """
         owner = chosen_owner(owner, self.owner)
+        force_owner = self._forces_upload(asked=force_owner)
         query = given({"id_prefix": id_prefix, "in_folder": "true", "all_ids": "true"})
         query |= _imposed(owner, metadata, expires_at, force_owner=force_owner)
         result = FolderResult()
@@ -181,6 +183,14 @@ class UploadCalls(Scope):
         if errors:
             raise PutManyError(errors, changed=bool(result.files))
         return result
+
+    def _forces_upload(self, *, asked: bool | None) -> bool | None:
+        """Return the force_owner of an upload. A collection that forces its owner overrules the default."""
+        if not self.force_owner:
+            return asked
+        if asked is False:
+            raise ValueError("the collection has force_owner=True, so an upload can't have force_owner=False")
+        return True
 
     def _upload(self, data: bytes, query: dict[str, Any], *, must_force: bool) -> Steps[Reply]:
         """Upload a file. If an older node refuses a dispensable parameter, the upload is repeated without it."""

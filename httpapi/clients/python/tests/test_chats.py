@@ -1,0 +1,83 @@
+"""Keeping a chat, and asking about it in the user's time, with real nodes."""
+
+from __future__ import annotations
+
+import json
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+from typing import Any
+from uuid import uuid4
+
+import httpx
+import pytest
+
+import snipdb
+from snipdb._http import Connections
+
+ANA, BEN = ("user", "ana"), ("user", "ben")
+TOKYO = timezone(timedelta(hours=9))
+
+
+def test_append_creates_only_if_asked(notes: Any) -> None:
+    with pytest.raises(snipdb.Error, match="not_found"):
+        notes.append("chat", "late")
+    with pytest.raises(ValueError, match="needs create=True"):
+        notes.append("chat", "one", metadata={"n": 1})
+    notes.append("chat", iter(["one"]), vectors=iter([[1, 0]]), create=True, metadata={"n": 1})
+    notes.append("chat", "two", vectors=[0, 1], create=True, metadata={"n": 2})
+    chat = notes.get("chat", vectors=True)
+    assert (chat.texts, chat.vectors, chat.metadata) == (["one", "two"], [[1, 0], [0, 1]], {"n": 1})
+
+    with pytest.raises(snipdb.Error, match="dimension"):
+        notes.append("refused", "text", vectors=[1, 0, 0], create=True)
+    assert notes.get("refused") is None
+
+
+def test_concurrent_first_turns_are_all_kept(endpoints: list[str]) -> None:
+    turns = [f"turn {n}" for n in range(8)]
+    with snipdb.Client(endpoints) as db, ThreadPoolExecutor(len(turns)) as pool:
+        chats = db.collection(f"chats-{uuid4()}", owner=ANA, ids="per_owner")
+        list(pool.map(lambda turn: chats.append("chat", turn, create=True), turns))
+        assert [sorted(chat.texts) for chat in chats.list()] == [turns]
+
+
+def test_append_does_not_create_under_a_taken_id(notes: Any) -> None:
+    notes.put("chat", "Ben's", owner=BEN)
+    with pytest.raises(snipdb.Error) as caught:
+        notes.for_owner(ANA).append("chat", "Ana's", create=True)
+    assert (caught.value.code, caught.value.outcome) == ("owner_conflict", "not_applied")
+    assert notes.get("chat").texts == ["Ben's"]
+
+
+def test_the_writer_that_loses_the_race_appends() -> None:
+    refusals = [(404, "not_found"), (412, "already_exists")]
+    sent = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        sent.append((request.method, request.headers.get("if-none-match"), json.loads(request.content)["snippets"]))
+        if not refusals:
+            return httpx.Response(200, json={"id": "chat", "revision": 7})
+        status, code = refusals.pop(0)
+        return httpx.Response(status, json={"code": code, "outcome": "not_applied"})
+
+    with snipdb.Client("http://n1:8001") as db:
+        db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+        db.collection("chats").append("chat", "turn", create=True)
+    texts = [{"content": "turn"}]
+    assert sent == [("POST", None, texts), ("PUT", "*", texts), ("POST", None, texts)]
+
+
+@pytest.mark.parametrize("call", ["search", "recall"])
+def test_yesterday_is_the_users(notes: Any, call: str) -> None:
+    now = datetime(2026, 2, 12, 8, tzinfo=TOKYO)  # in UTC, it is still February 11
+    for id, hours in (("today", 1), ("yesterday", 12), ("before", 36)):
+        notes.put(id, "We decided on a logo.", created_at=now - timedelta(hours=hours))
+    for given in (now, now.isoformat()):
+        assert getattr(notes, call)("What did we decide yesterday?", now=given)[0].id == "yesterday"
+
+
+@pytest.mark.parametrize("call", ["search", "recall"])
+@pytest.mark.parametrize("now", [datetime(2026, 2, 12, 8), "2026-02-12T08:00:00", "2026-02-12", "", 0])  # noqa: DTZ001
+def test_now_needs_an_offset(call: str, now: object) -> None:
+    with snipdb.Client("http://n1:8001") as db, pytest.raises(ValueError, match="with its offset"):
+        getattr(db.collection("chats"), call)("yesterday", now=now)
