@@ -1,6 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
+const append_js_1 = require("./append.js");
 const batch_js_1 = require("./batch.js");
 const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
@@ -32,12 +33,20 @@ class Collection {
     get owner() {
         return this.#scope.owner && { ...this.#scope.owner };
     }
-    forOwner(owner) {
-        const other = new Collection(this.#scope.forOwner((0, documents_js_1.ownerOf)(owner)), this.#check);
+    forOwner(owner, options) {
+        const scope = this.#scope;
+        const { forceOwner } = this.#check.accepted("forOwner", options);
+        const named = (0, documents_js_1.ownerOf)(owner);
+        if (scope.forceOwner && (!scope.owns({ owner: named }) || forceOwner === false)) {
+            throw new TypeError(`snipdb: the collection has forceOwner: true for ${JSON.stringify(scope.owner)}, which forOwner can't ` +
+                "change; call it on the collection without an owner");
+        }
+        const other = new Collection(scope.forOwner(named, scope.forceOwner || forceOwner), this.#check);
         return other;
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
-        return `Collection ${JSON.stringify({ name: this.#scope.name, owner: this.#scope.owner })}`;
+        const { name, owner, forceOwner } = this.#scope;
+        return `Collection ${JSON.stringify({ name, owner, forceOwner })}`;
     }
     async create(options) {
         return await this.#scope.settings.create(this.#accepted("create", options));
@@ -61,7 +70,17 @@ class Collection {
         return await this.#whole("drop").drop(this.#accepted("drop", options));
     }
     #accepted(call, options) {
-        return this.#check.accepted(call, options, this.#scope.owner);
+        const accepted = this.#check.accepted(call, options, this.#scope.owner);
+        return this.#scope.forceOwner ? (0, conditions_js_1.confined)(accepted, this.#scope) : accepted;
+    }
+    #ofUpload(call, options) {
+        const accepted = this.#accepted(call, options);
+        if (!this.#scope.forceOwner)
+            return accepted;
+        if (accepted.forceOwner === false) {
+            throw new TypeError("snipdb: the collection has forceOwner: true, so an upload can't have forceOwner: false");
+        }
+        return { ...accepted, forceOwner: true };
     }
     #whole(call) {
         if (this.owner)
@@ -72,32 +91,30 @@ class Collection {
         return await this.#put(doc, this.#check.accepted("put", options, this.#scope.owner ?? (0, documents_js_1.ownerOf)(doc?.owner)));
     }
     async #put(doc, { new: absent, ...options } = {}) {
-        const input = (0, documents_js_1.inputOf)(doc, this.#scope.owner, this.#scope.transport);
+        const input = (0, documents_js_1.inputOf)(doc, this.#scope);
         const stored = await (0, parts_js_1.putInput)(this.#scope, input, { absent, ...options });
         if ((0, documents_js_1.omitsVectors)(doc))
             await (0, import_js_1.warnOfLostVectors)(this.#scope, [stored], options);
         return stored;
     }
     async append(id, content, options) {
-        const { vector, vectors, model, split, ...call } = this.#accepted("append", options);
-        id = (0, values_js_1.idOf)(id);
-        const { fields, bytes } = (0, documents_js_1.inputOf)({ id, content, vector, vectors, model, split }, undefined);
-        const body = { snippets: fields.snippets, split };
-        const path = `/docs/${(0, scope_js_1.inPath)(id)}/snippets`;
-        return await (0, parts_js_1.storeTexts)(this.#scope, { method: "POST", path, body, ...call }, id, bytes);
+        const accepted = this.#accepted(options?.create ? "append with create" : "append", options);
+        const { vector, vectors, model, split, create, metadata, ...call } = accepted;
+        const input = (0, documents_js_1.inputOf)({ id: (0, values_js_1.idOf)(id), content, vector, vectors, model, split, metadata }, this.#scope);
+        return await (create ? append_js_1.appendOrCreate : append_js_1.append)(this.#scope, input, call);
     }
     async putMany(docs, options) {
         return await (0, import_js_1.putMany)(this.#scope, docs, this.#accepted("putMany", options));
     }
     async putFile(file, options) {
-        return await (0, uploads_js_1.putFile)(this.#scope, file, this.#accepted("putFile", options));
+        return await (0, uploads_js_1.putFile)(this.#scope, file, this.#ofUpload("putFile", options));
     }
     async putFolder(folder, options) {
-        return await (0, uploads_js_1.putFolder)(this.#scope, folder, this.#accepted("putFolder", options));
+        return await (0, uploads_js_1.putFolder)(this.#scope, folder, this.#ofUpload("putFolder", options));
     }
     async batch(operations, options) {
         const { wait, ...call } = this.#accepted("batch", options);
-        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#scope.owner, this.#scope.transport);
+        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#scope);
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
@@ -325,11 +342,11 @@ class Collection {
         const body = {
             text: typeof query === "string" ? query : undefined,
             vector_base64: numbers && (0, vectors_js_1.encodeVector)(numbers),
-            owners: (0, conditions_js_1.ownersOf)(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
             with_embeddings: vectors,
             embeddings_base64: vectors,
             neighbors: neighbors || undefined,
             ...(0, conditions_js_1.rankingBody)(others),
+            owners: (0, conditions_js_1.ownersOf)(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
         };
         const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
         const { hits, exact = true, warning, unembedded = 0 } = reply.body;
@@ -338,10 +355,8 @@ class Collection {
         const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
         const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
         const found = hits.map(documents_js_1.fromJSON);
-        for (const hit of neighbors ? found : []) {
-            hit.before ??= [];
-            hit.after ??= [];
-        }
+        if (neighbors)
+            completeNeighbors(found);
         return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async remember(text, options) {
@@ -357,7 +372,10 @@ class Collection {
         const { timeout, signal, consistency, ...others } = this.#accepted("recall", options);
         const body = { text, ...(0, facts_js_1.recallBody)(others, this.#scope.owner) };
         const reply = await this.#scope.call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
-        return (0, facts_js_1.factsOf)(reply.body);
+        const facts = (0, facts_js_1.factsOf)(reply.body);
+        if (others.neighbors)
+            completeNeighbors(facts);
+        return facts;
     }
     async forget(ids, options) {
         const { timeout, signal, ...unknown } = this.#accepted("forget", options);
@@ -370,3 +388,9 @@ class Collection {
     }
 }
 exports.Collection = Collection;
+function completeNeighbors(results) {
+    for (const result of results) {
+        result.before ??= [];
+        result.after ??= [];
+    }
+}

@@ -4,11 +4,13 @@ exports.conditionNames = void 0;
 exports.conditionsOf = conditionsOf;
 exports.selects = selects;
 exports.ownersOf = ownersOf;
+exports.confined = confined;
 exports.queryOf = queryOf;
 exports.selectingRead = selectingRead;
 exports.rankingBody = rankingBody;
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
+const timeWithOffset = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d))(?:\[.*\])?$/;
 exports.conditionNames = Object.keys(conditionsOf({}).conditions);
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
@@ -31,6 +33,11 @@ function ownersOf(owners, own) {
         throw new TypeError('snipdb: owners is a list of owners, such as [["user", "ana"], ["team", "ops"]]');
     }
     return list.length === 0 && own ? undefined : list;
+}
+function confined({ owners, ...options }, target) {
+    for (const owner of [options.owner, ...(ownersOf(owners, target.owner) ?? [])])
+        (0, documents_js_1.allowedOwner)(owner, target);
+    return (options);
 }
 function queryOf({ where, owner, owners, ...times }, own) {
     const query = new URLSearchParams();
@@ -59,12 +66,22 @@ function selectingRead(path, query) {
         body: Object.fromEntries(fields.map(([name, json]) => [name, JSON.parse(json)])),
     };
 }
-function rankingBody({ where, filter, ids, recency, ...others }) {
+function rankingBody({ where, filter, ids, recency, now, ...others }) {
     const both = where && filter ? { $and: [where, filter] } : (filter ?? where);
     return {
         filter: both && JSON.parse((0, documents_js_1.filterOf)(both)),
         ids: ids && (0, values_js_1.idsOf)(ids),
         recency: typeof recency === "number" ? `${recency}ms` : recency,
+        now: nowOf(now),
         ...(0, documents_js_1.toJSON)(others),
     };
+}
+function nowOf(now) {
+    if (now === undefined || now === null)
+        return undefined;
+    const time = typeof now === "string" && timeWithOffset.exec(now)?.[1];
+    if (time)
+        return time;
+    const given = typeof now === "string" ? JSON.stringify(now.slice(0, 100)) : `of the type ${now.constructor?.name}`;
+    throw new TypeError(`snipdb: now is ${given}; give the user's time as a string with its offset, such as "2026-05-08T18:00:00+09:00"`);
 }

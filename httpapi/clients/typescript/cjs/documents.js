@@ -4,6 +4,8 @@ exports.isObject = exports.filterOf = exports.omitsVectors = exports.maxWriteByt
 exports.inputOf = inputOf;
 exports.partsOf = partsOf;
 exports.quotaBytes = quotaBytes;
+exports.ownerOfRecord = ownerOfRecord;
+exports.allowedOwner = allowedOwner;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
 exports.toJSON = toJSON;
@@ -17,11 +19,14 @@ const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 const copyWarning = "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
     'as a pair, such as owner: ["user", "ben"]';
-const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
-    'that, name it as a pair, such as owner: ["user", "ben"]';
+const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection";
+const recordOwnerWarning = "a record names another owner than this collection has, so it changes that owner's document";
+const forceAdvice = "To keep all records to the collection's owner, open it with forceOwner: true; to allow other owners without this " +
+    "warning, with forceOwner: false";
+const forcedOwnerWarning = "a record names another owner, but is stored under the owner of this collection, which has forceOwner: true";
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 const clientFields = ["snipdbOwner", "snipdbTimes"];
-function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
+function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, target) {
     const id = (0, values_js_1.idOf)(givenID ?? (0, ids_js_1.newID)());
     if (rest.snippetCount && read.length === 0 && !content) {
         throw new TypeError(`snipdb: document "${id}" was returned without its texts; read it with get, or use update`);
@@ -36,7 +41,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
     }
     const snippets = [];
-    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
+    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, target), snippets };
     for (const name of results)
         delete ((fields)[name]);
     let bytes = 0;
@@ -81,20 +86,39 @@ const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors
 exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
-function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, ofCollection, warner) {
+function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, target) {
     const given = ownerOf(owner);
-    if (!given || !ofCollection)
-        return given ?? ofCollection;
-    if (keyOf(given) === keyOf(ofCollection))
+    if (!given || !target?.owner)
+        return given ?? target?.owner;
+    if (keyOf(given) === keyOf(target.owner))
         return given;
     const read = updatedAt && readOwners.get(updatedAt);
-    if (read)
-        return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
-    if (snippetCount === undefined || Array.isArray(owner))
-        return given;
-    const changed = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
-    warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
-    return changed ? given : ofCollection;
+    if (read && read.owner === owner && read.key === keyOf(given))
+        return target.owner;
+    if (read || snippetCount === undefined || Array.isArray(owner) || target.forceOwner) {
+        return ownerOfRecord(given, target);
+    }
+    const isChanged = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
+    if (isChanged)
+        return ownerOfRecord(given, target, changedOwnerWarning);
+    target.transport.warnOnce(copyWarning);
+    return target.owner;
+}
+function ownerOfRecord(named, { owner, forceOwner, transport }, warning = recordOwnerWarning) {
+    if (!named || !owner || keyOf(named) === keyOf(owner))
+        return named ?? owner;
+    if (forceOwner)
+        transport.warnOnce(forcedOwnerWarning);
+    else if (forceOwner === undefined)
+        transport.warnOnce(`${warning}. ${forceAdvice}`);
+    return forceOwner ? owner : named;
+}
+function allowedOwner(owner, target) {
+    const named = ownerOf(owner);
+    if (!target.forceOwner || !named || keyOf(named) === keyOf(target.owner))
+        return named;
+    const [forced, other] = [target.owner, named].map((one) => JSON.stringify(one));
+    throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${other}`);
 }
 function fromJSON(json) {
     const shown = {};

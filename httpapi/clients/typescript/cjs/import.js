@@ -46,7 +46,7 @@ async function putMany(scope, docs, options) {
             await vectorWait.poll(sent);
     };
     for await (const doc of docs) {
-        const input = (0, documents_js_1.inputOf)(doc, scope.owner, scope.transport);
+        const input = (0, documents_js_1.inputOf)(doc, scope);
         const { id, fields, bytes } = input;
         ids.push(id);
         if ((0, documents_js_1.omitsVectors)(doc))

@@ -34,8 +34,19 @@ export interface SnipdbOptions {
   onRetry?: ((error: SnipdbError) => void) | undefined;
 }
 
+export interface OwnerOptions {
+  /**
+   * By default, a collection's owner applies unless a call or a record names another one. Such a record causes a
+   * warning, which `false` turns off.
+   *
+   * `true` needs an owner, and makes every call read and write only that owner's documents. An option that names
+   * another owner is a `TypeError`. A document or a file that names one is stored under the collection's owner.
+   */
+  forceOwner?: boolean | undefined;
+}
+
 /** The first call gives the collection these settings, but never removes or replaces its embedder. */
-export interface CollectionOptions extends CollectionSettings {
+export interface CollectionOptions extends CollectionSettings, OwnerOptions {
   /** Limits the collection to the documents of one owner, for example an agent. New documents get this owner. */
   owner?: OwnerInput;
   /** `per_owner`: each owner has its own ids. This is fixed when the collection is created. Default: `global`. */
@@ -97,6 +108,8 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   readonly name: string;
   readonly owner: Owner | undefined;
 
+  /** Like the next form, with options. A collection that forces its owner can't be opened for anybody else. */
+  forOwner(owner: OwnerInput | undefined, options: OwnerOptions | undefined): Collection<Meta>;
   /** Returns the same collection, with the same settings, for another owner or for none. This sends no request. */
   forOwner(owner: OwnerInput | undefined): Collection<Meta>;
 
@@ -121,7 +134,10 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   /** Creates or replaces a document. With `new`, nothing is replaced: then the error is `already_exists`. */
   put(doc: DocumentInput<Meta>, options?: PutOptions & { new?: boolean }): Promise<Stored<Meta>>;
 
-  /** Adds texts to the end of a document. Concurrent appends are safe: none is lost. */
+  /**
+   * Adds texts to the end of a document. Concurrent appends are safe: none is lost. If the document doesn't exist, the
+   * error is `not_found`, unless you set `create`.
+   */
   append(id: ID, content: string | readonly string[], options?: AppendOptions): Promise<Stored<Meta>>;
 
   /**
@@ -130,7 +146,7 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    *
    * If the collection was opened with an owner, a document that you have read is stored under the collection's owner,
    * not under its previous owner. The same goes for `put` and `batch`. To choose another owner, set it yourself:
-   * `{ ...doc, owner: ["user", "ben"] }`.
+   * `{ ...doc, owner: ["user", "ben"] }`. That causes a warning; see `forceOwner` of the collection.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
@@ -483,6 +499,7 @@ export interface RecallOptions<Meta extends object = Record<string, unknown>>
   extends ReadOptions,
     OwnersOptions,
     Pick<SearchOptions<Meta>, "where" | "limit" | "minRelevance" | "recency" | "around" | "rerank" | "understand">,
+    Pick<SearchOptions<Meta>, "now" | "neighbors">,
     Pick<SearchOptions<Meta>, "createdSince" | "createdBefore" | "updatedSince" | "updatedBefore"> {
   /** Only facts with all these tags. */
   tags?: string | readonly string[];
@@ -525,6 +542,9 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
   replacedBy?: string;
   /** If this is a former version, the id of the newest version. */
   currentId?: string;
+  /** With the option `neighbors`: the texts before this one and after it, in the document's order. */
+  before?: Neighbor[];
+  after?: Neighbor[];
 }
 
 export interface Facts<Meta extends object = Record<string, unknown>>
@@ -649,6 +669,10 @@ export type Operation<Meta extends object = Record<string, unknown>> = { owner?:
 );
 
 export interface AppendOptions extends PutOptions {
+  /** Creates the document if it doesn't exist. Without it, a late write can't bring back a deleted document. */
+  create?: boolean;
+  /** With `create`: the metadata of a new document. An existing document keeps its own. */
+  metadata?: object;
   split?: boolean;
   vector?: Vector;
   vectors?: readonly Vector[];
@@ -764,6 +788,11 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   recency?: number | string;
   /** Prefers documents that were created in this period. */
   around?: { from?: Date | string; to?: Date | string };
+  /**
+   * The user's time with the user's offset, such as `2026-05-08T18:00:00+09:00`. "Yesterday" in the query is then the
+   * user's yesterday. A `Date` is refused, because it has no offset.
+   */
+  now?: string | undefined;
   /** Returns what the other shards have if one doesn't respond. */
   partial?: boolean;
   highlight?: boolean;

@@ -11,7 +11,8 @@ const write = [...common, "wait"];
 const presentation = ["order", "orderBy", "texts", "vectors", "partial", "onMissingShards"];
 const paging = ["limit", "cursor"];
 const counting = [...read, ...conditions_js_1.conditionNames, "owners"];
-const ranking = ["ids", "limit", "minRelevance", "recency", "around", "rerank"];
+const ranking = ["ids", "limit", "minRelevance", "recency", "around", "now", "rerank", "neighbors"];
+const appending = [...write, "vector", "vectors", "model", "split", "create"];
 const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
 const harmless = [...read, ...presentation];
@@ -30,6 +31,8 @@ function forWrite(name, value, owner) {
     return describes ? "warn" : forChange(name, value, owner);
 }
 function forSettings(name, value) {
+    if ((0, restrictions_js_1.isForceOwner)(name))
+        return "refuse";
     return forWrite((0, restrictions_js_1.resemblesOwner)(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
 }
 function allowLabels(name, value) {
@@ -41,7 +44,8 @@ const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
 const calls = {
     Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
     collections: [read, forRead],
-    collection: [[...settings, "owner", "ids", "createCollection"], forSettings],
+    collection: [[...settings, "owner", "forceOwner", "ids", "createCollection"], forSettings],
+    forOwner: [["forceOwner"], (name) => ((0, restrictions_js_1.isForceOwner)(name) ? "refuse" : "warn")],
     create: [[...common, "revision", "absent"], forWrite],
     info: [common, forRead],
     configure: [[...common, "revision"], forWrite],
@@ -49,7 +53,8 @@ const calls = {
     reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], forChange],
     drop: [[...common, "revision"], forChange],
     put: [[...write, "new", "revision", "absent"], forWrite],
-    append: [[...write, "vector", "vectors", "model", "split", "revision"], forWrite],
+    append: [[...appending, "revision"], forWrite],
+    "append with create": [[...appending, "metadata"], forWrite],
     putMany: [write, forWrite],
     putFile: [
         [...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals",
@@ -73,7 +78,7 @@ const calls = {
     search: [
         [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
             "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
-            "exact", "neighbors"],
+            "exact"],
         leaveToNode,
     ],
     remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],

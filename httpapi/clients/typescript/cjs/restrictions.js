@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isGuard = exports.isCondition = exports.resemblesOwner = void 0;
+exports.isForceOwner = exports.isGuard = exports.isCondition = exports.resemblesOwner = void 0;
 exports.restricts = restricts;
 const anyOf = (...lines) => lines.join(" ").replaceAll(" ", "|");
 const stems = anyOf("limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect", "dry preview simulat pretend whatif noop only rehears", "uuid ids$ identifier prefix except exclu includ without", "owne user tenant agent scope namespace", "filter where meta query match condition criteri predicate select revision contains pattern regex", "before after since until created updated modified older newer oldest newest latest expir cutoff timestamp", "earlier later between within recent stale");
@@ -37,3 +37,4 @@ exports.isCondition = matcherOf([
     "updatedsince", "updatedbefore", "savedsince", "savedbefore",
 ]);
 exports.isGuard = matcherOf(["revision", "dryrun"]);
+exports.isForceOwner = matcherOf(["forceowner"]);

@@ -13,17 +13,20 @@ const values_js_1 = require("./values.js");
 const maxIDChars = 6000;
 const shortestTimeout = 3000;
 class Scope {
-    constructor({ transport, settings, name, owner, ownTimeout, deadline = Infinity }) {
+    constructor({ transport, settings, name, owner, forceOwner, ownTimeout, deadline = Infinity }) {
+        if (forceOwner && !owner)
+            throw new TypeError('snipdb: forceOwner: true needs an owner, such as ["user", "ana"]');
         this.transport = transport;
         this.settings = settings;
         this.name = name;
         this.path = (0, exports.collectionPath)(name);
         this.owner = owner;
+        this.forceOwner = forceOwner ?? undefined;
         this.ownTimeout = ownTimeout;
         this.deadline = deadline;
     }
-    forOwner(owner) {
-        return new Scope({ ...this, owner });
+    forOwner(owner, forceOwner) {
+        return new Scope({ ...this, owner, forceOwner });
     }
     until(deadline) {
         return new Scope({ ...this, deadline });

@@ -37,10 +37,11 @@ class Snipdb {
         }
     }
     collection(name, options) {
-        const { owner, ...wanted } = this.#check.accepted("collection", options);
+        const { owner, forceOwner, ...wanted } = this.#check.accepted("collection", options);
         const transport = this.#transport;
         const settings = new settings_js_1.Settings(transport, (0, scope_js_1.collectionPath)(name), wanted);
-        const scope = new scope_js_1.Scope({ transport, settings, name, owner: (0, documents_js_1.ownerOf)(owner), ownTimeout: this.#ownTimeout });
+        const ownTimeout = this.#ownTimeout;
+        const scope = new scope_js_1.Scope({ transport, settings, name, owner: (0, documents_js_1.ownerOf)(owner), forceOwner, ownTimeout });
         return new collection_js_1.Collection(scope, this.#check);
     }
 }

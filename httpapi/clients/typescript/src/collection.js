@@ -1,11 +1,12 @@
+import { append, appendOrCreate } from "./append.js";
 import { operationsOf } from "./batch.js";
-import { conditionsOf, ownersOf, queryOf, rankingBody, selectingRead, selects } from "./conditions.js";
+import { conditionsOf, confined, ownersOf, queryOf, rankingBody, selectingRead, selects } from "./conditions.js";
 import { fromJSON, inputOf, merge, omitsVectors, ownerOf, toJSON } from "./documents.js";
 import { SnipdbError, amended, failBeforeWrite, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
 import { changesOf } from "./feed.js";
 import { putMany, warnOfLostVectors } from "./import.js";
-import { putInput, storeTexts } from "./parts.js";
+import { putInput } from "./parts.js";
 import { inPath, inURLs, missing, refusesOwner, warnOfVectors } from "./scope.js";
 import { sleep } from "./transport.js";
 import { UpdateTicket } from "./update-queue.js";
@@ -18,7 +19,7 @@ import { VectorWait } from "./waiting.js";
  * @import {
  *   AppendOptions, CallOptions, Change, ChangesOptions, CollectionSettings, CountOptions, DeleteOptions, Document,
  *   DocumentInput, FeedEvent, FileOptions, FileResult, FolderOptions, FolderResult, GetOptions, Hits, ID, ListOptions,
- *   Operation, OwnerInput, OwnerUsage, PutOptions, ReadOptions, ReembedOptions, SearchOptions, Stored,
+ *   Operation, OwnerInput, OwnerOptions, OwnerUsage, PutOptions, ReadOptions, ReembedOptions, SearchOptions, Stored,
  *   UpdateManyOptions, Vector
  * } from "./index.js"
  * @import { Facts, Forgotten, RecallOptions, RememberOptions, Remembered } from "./index.js"
@@ -56,16 +57,29 @@ export class Collection {
     return this.#scope.owner && { ...this.#scope.owner };
   }
 
-  /** @param {OwnerInput | undefined} owner */
-  forOwner(owner) {
+  /**
+   * @param {OwnerInput | undefined} owner
+   * @param {OwnerOptions} [options]
+   */
+  forOwner(owner, options) {
+    const scope = this.#scope;
+    const { forceOwner } = this.#check.accepted("forOwner", options);
+    const named = ownerOf(owner);
+    if (scope.forceOwner && (!scope.owns({ owner: named }) || forceOwner === false)) {
+      throw new TypeError(
+        `snipdb: the collection has forceOwner: true for ${JSON.stringify(scope.owner)}, which forOwner can't ` +
+          "change; call it on the collection without an owner",
+      );
+    }
     /** @type {Collection<Meta>} */
-    const other = new Collection(this.#scope.forOwner(ownerOf(owner)), this.#check);
+    const other = new Collection(scope.forOwner(named, scope.forceOwner || forceOwner), this.#check);
     return other;
   }
 
   /** What console.log shows in Node.js. */
   [Symbol.for("nodejs.util.inspect.custom")]() {
-    return `Collection ${JSON.stringify({ name: this.#scope.name, owner: this.#scope.owner })}`;
+    const { name, owner, forceOwner } = this.#scope;
+    return `Collection ${JSON.stringify({ name, owner, forceOwner })}`;
   }
 
   /** @param {CallOptions} [options] */
@@ -116,7 +130,24 @@ export class Collection {
    * @param {Options | undefined} options
    */
   #accepted(call, options) {
-    return this.#check.accepted(call, options, this.#scope.owner);
+    const accepted = this.#check.accepted(call, options, this.#scope.owner);
+    return this.#scope.forceOwner ? confined(accepted, this.#scope) : accepted;
+  }
+
+  /**
+   * Returns the options of an upload. A collection that forces its owner overrules the default of `forceOwner`.
+   *
+   * @template {OwnerOptions} Options
+   * @param {"putFile" | "putFolder"} call
+   * @param {Options | undefined} options
+   */
+  #ofUpload(call, options) {
+    const accepted = this.#accepted(call, options);
+    if (!this.#scope.forceOwner) return accepted;
+    if (accepted.forceOwner === false) {
+      throw new TypeError("snipdb: the collection has forceOwner: true, so an upload can't have forceOwner: false");
+    }
+    return { ...accepted, forceOwner: true };
   }
 
   /** @param {string} call */
@@ -138,7 +169,7 @@ export class Collection {
    * @param {PutOptions & { new?: boolean, revision?: number }} [options]
    */
   async #put(doc, { new: absent, ...options } = {}) {
-    const input = inputOf(doc, this.#scope.owner, this.#scope.transport);
+    const input = inputOf(doc, this.#scope);
     const stored = await putInput(this.#scope, input, { absent, ...options });
     if (omitsVectors(doc)) await warnOfLostVectors(this.#scope, [stored], options);
     return stored;
@@ -150,12 +181,10 @@ export class Collection {
    * @param {AppendOptions} [options]
    */
   async append(id, content, options) {
-    const { vector, vectors, model, split, ...call } = this.#accepted("append", options);
-    id = idOf(id);
-    const { fields, bytes } = inputOf({ id, content, vector, vectors, model, split }, undefined);
-    const body = { snippets: fields.snippets, split };
-    const path = `/docs/${inPath(id)}/snippets`;
-    return await storeTexts(this.#scope, { method: "POST", path, body, ...call }, id, bytes);
+    const accepted = this.#accepted(options?.create ? "append with create" : "append", options);
+    const { vector, vectors, model, split, create, metadata, ...call } = accepted;
+    const input = inputOf({ id: idOf(id), content, vector, vectors, model, split, metadata }, this.#scope);
+    return await (create ? appendOrCreate : append)(this.#scope, input, call);
   }
 
   /**
@@ -172,7 +201,7 @@ export class Collection {
    * @returns {Promise<FileResult>}
    */
   async putFile(file, options) {
-    return await putFile(this.#scope, file, this.#accepted("putFile", options));
+    return await putFile(this.#scope, file, this.#ofUpload("putFile", options));
   }
 
   /**
@@ -181,7 +210,7 @@ export class Collection {
    * @returns {Promise<FolderResult>}
    */
   async putFolder(folder, options) {
-    return await putFolder(this.#scope, folder, this.#accepted("putFolder", options));
+    return await putFolder(this.#scope, folder, this.#ofUpload("putFolder", options));
   }
 
   /**
@@ -191,7 +220,7 @@ export class Collection {
    */
   async batch(operations, options) {
     const { wait, ...call } = this.#accepted("batch", options);
-    const { converted, hadVectors } = operationsOf(operations, this.#scope.owner, this.#scope.transport);
+    const { converted, hadVectors } = operationsOf(operations, this.#scope);
     const body = { operations: converted };
     if (body.operations.length === 0) return [];
     const putsOrRetitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
@@ -506,11 +535,12 @@ export class Collection {
     const body = {
       text: typeof query === "string" ? query : undefined,
       vector_base64: numbers && encodeVector(numbers),
-      owners: ownersOf(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
       with_embeddings: vectors,
       embeddings_base64: vectors,
       neighbors: neighbors || undefined, // older nodes refuse the field, even if it is 0
       ...rankingBody(others),
+      // This comes last, so that it wins over an unknown option that the node takes for another spelling of it.
+      owners: ownersOf(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
     };
     const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
     const { hits, exact = true, warning, unembedded = 0 } = reply.body;
@@ -520,11 +550,7 @@ export class Collection {
     // Not enumerable, because the result is compared and copied as a list.
     const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
     const found = hits.map(fromJSON);
-    for (const hit of neighbors ? found : []) {
-      // The node leaves out an empty list.
-      hit.before ??= [];
-      hit.after ??= [];
-    }
+    if (neighbors) completeNeighbors(found);
     return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 
@@ -552,7 +578,9 @@ export class Collection {
     const { timeout, signal, consistency, ...others } = this.#accepted("recall", options);
     const body = { text, ...recallBody(others, this.#scope.owner) };
     const reply = await this.#scope.call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
-    return factsOf(reply.body);
+    const facts = factsOf(reply.body);
+    if (others.neighbors) completeNeighbors(facts);
+    return facts;
   }
 
   /**
@@ -568,5 +596,17 @@ export class Collection {
     if (body.ids.length === 0) return nothing;
     const reply = await this.#scope.call({ method: "POST", path: "/forget", body, write: true, timeout, signal });
     return { ...nothing, ...fromJSON(reply.body) };
+  }
+}
+
+/**
+ * Gives each hit or fact both lists of neighbors. The node leaves out an empty list.
+ *
+ * @param {{ before?: unknown[], after?: unknown[] }[]} results
+ */
+function completeNeighbors(results) {
+  for (const result of results) {
+    result.before ??= [];
+    result.after ??= [];
   }
 }

@@ -1,9 +1,13 @@
 // Converts the conditions of a call (filter, owners and times) to request parameters. An empty list isn't dropped,
 // which would select every document. It is sent, and the node refuses it.
-import { filterOf, ownerOf, toJSON } from "./documents.js";
+import { allowedOwner, filterOf, ownerOf, toJSON } from "./documents.js";
 import { idsOf, isList } from "./values.js";
 
 /** @import { FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
+/** @import { Target } from "./documents.js" */
+
+// A time in RFC 3339. Temporal's ZonedDateTime writes the name of its zone after that, in brackets.
+const timeWithOffset = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d))(?:\[.*\])?$/;
 
 export const conditionNames = Object.keys(conditionsOf({}).conditions);
 
@@ -49,6 +53,19 @@ export function ownersOf(owners, own) {
 }
 
 /**
+ * Returns the options of a call on a collection that forces its owner. Throws if they name another owner.
+ *
+ * @template {{ owner?: OwnerInput } & OwnersOptions} Options
+ * @param {Options} options
+ * @param {Target} target
+ * @returns {Options}
+ */
+export function confined({ owners, ...options }, target) {
+  for (const owner of [options.owner, ...(ownersOf(owners, target.owner) ?? [])]) allowedOwner(owner, target);
+  return /** @type {Options} */ (options); // without `owners`, which can only have repeated the collection's owner
+}
+
+/**
  * Returns the query that selects documents. A read with `owners` in it must go through `selectingRead`.
  *
  * @param {FilterOptions<object> & OwnersOptions} conditions
@@ -88,14 +105,31 @@ export function selectingRead(path, query) {
 /**
  * Returns the fields that a search and a recall have in common, and the other options under the API's names.
  *
- * @param {{ where?: object, filter?: object, ids?: readonly ID[], recency?: number | string }} options
+ * @param {{ where?: object, filter?: object, ids?: readonly ID[], recency?: number | string, now?: string }} options
  */
-export function rankingBody({ where, filter, ids, recency, ...others }) {
+export function rankingBody({ where, filter, ids, recency, now, ...others }) {
   const both = where && filter ? { $and: [where, filter] } : (filter ?? where); // "filter" is the API's name
   return {
     filter: both && JSON.parse(filterOf(both)),
     ids: ids && idsOf(ids),
     recency: typeof recency === "number" ? `${recency}ms` : recency,
+    now: nowOf(now),
     ...toJSON(others),
   };
+}
+
+/**
+ * Returns the user's time in RFC 3339. It must be a string, because a Date has no offset, and the objects of some date
+ * libraries become UTC in JSON. Either would silently shift the user's days.
+ *
+ * @param {unknown} now
+ */
+function nowOf(now) {
+  if (now === undefined || now === null) return undefined;
+  const time = typeof now === "string" && timeWithOffset.exec(now)?.[1];
+  if (time) return time;
+  const given = typeof now === "string" ? JSON.stringify(now.slice(0, 100)) : `of the type ${now.constructor?.name}`;
+  throw new TypeError(
+    `snipdb: now is ${given}; give the user's time as a string with its offset, such as "2026-05-08T18:00:00+09:00"`,
+  );
 }

@@ -4,6 +4,7 @@ import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 
 /** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
 /** @typedef {{ warnOnce(warning: string): void }} Warner */
+/** @typedef {{ owner?: Owner, forceOwner?: boolean, transport: Warner }} Target the collection that is written to */
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
 export const maxWriteBytes = 1_900_000;
@@ -16,8 +17,13 @@ const copyWarning =
   "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
   'as a pair, such as owner: ["user", "ben"]';
 const changedOwnerWarning =
-  "a copy whose owner was changed is stored under that owner, and not under the owner of this collection. To confirm " +
-  'that, name it as a pair, such as owner: ["user", "ben"]';
+  "a copy whose owner was changed is stored under that owner, and not under the owner of this collection";
+const recordOwnerWarning = "a record names another owner than this collection has, so it changes that owner's document";
+const forceAdvice =
+  "To keep all records to the collection's owner, open it with forceOwner: true; to allow other owners without this " +
+  "warning, with forceOwner: false";
+const forcedOwnerWarning =
+  "a record names another owner, but is stored under the owner of this collection, which has forceOwner: true";
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
@@ -29,10 +35,9 @@ const clientFields = ["snipdbOwner", "snipdbTimes"];
  * snippets as stored.
  *
  * @param {DocumentInput<object> & { snippets?: Snippet[], snippetCount?: number }} input new, or returned by a read
- * @param {Owner | undefined} owner the default for a document that names no owner
- * @param {Warner} [warner]
+ * @param {Target} [target] decides on the document's owner
  */
-export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, owner, warner) {
+export function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, target) {
   const id = idOf(givenID ?? newID());
   if (rest.snippetCount && read.length === 0 && !content) {
     throw new TypeError(`snipdb: document "${id}" was returned without its texts; read it with get, or use update`);
@@ -48,7 +53,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   }
   /** @type {object[]} */
   const snippets = [];
-  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, owner, warner), snippets };
+  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, target), snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let bytes = 0;
   for (const [i, text] of texts.entries()) {
@@ -131,27 +136,56 @@ const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
 
 /**
- * Returns the owner under which a document is stored. In order of precedence, that is the owner that the program has
- * assigned to the document, the collection's owner, or the owner with which the document was read.
+ * Returns the owner under which a document is stored. In order of precedence, that is the collection's owner if it is
+ * forced, the owner that the program has assigned to the document, the collection's owner, or the owner with which the
+ * document was read.
  *
  * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
- * @param {Owner | undefined} ofCollection
- * @param {Warner} [warner]
+ * @param {Target} [target]
  */
-function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, ofCollection, warner) {
+function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, target) {
   const given = ownerOf(owner);
-  if (!given || !ofCollection) return given ?? ofCollection;
-  if (keyOf(given) === keyOf(ofCollection)) return given;
+  if (!given || !target?.owner) return given ?? target?.owner;
+  if (keyOf(given) === keyOf(target.owner)) return given;
   const read = updatedAt && readOwners.get(updatedAt);
-  if (read) return read.owner === owner && read.key === keyOf(given) ? ofCollection : given;
-  // The program must have chosen this owner if the document doesn't come from a read (it has no snippetCount), or if
-  // the owner is a [type, id] pair, which reads never return.
-  if (snippetCount === undefined || Array.isArray(owner)) return given;
+  if (read && read.owner === owner && read.key === keyOf(given)) return target.owner;
+  // The program must have chosen this owner if it isn't the one that was read, if the document doesn't come from a read
+  // (it has no snippetCount), or if the owner is a [type, id] pair, which reads never return.
+  if (read || snippetCount === undefined || Array.isArray(owner) || target.forceOwner) {
+    return ownerOfRecord(given, target);
+  }
   // The document is a deep copy, for example from JSON, so only snipdbOwner can show whether its owner was changed. A
   // copy that an older client has saved lacks that field, and counts as unchanged.
-  const changed = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
-  warner?.warnOnce(changed ? changedOwnerWarning : copyWarning);
-  return changed ? given : ofCollection;
+  const isChanged = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
+  if (isChanged) return ownerOfRecord(given, target, changedOwnerWarning);
+  target.transport.warnOnce(copyWarning);
+  return target.owner;
+}
+
+/**
+ * Returns the owner that applies to a record, and warns if the record and the collection disagree.
+ *
+ * @param {Owner | undefined} named the owner that the record names
+ * @param {Target} target
+ */
+export function ownerOfRecord(named, { owner, forceOwner, transport }, warning = recordOwnerWarning) {
+  if (!named || !owner || keyOf(named) === keyOf(owner)) return named ?? owner;
+  if (forceOwner) transport.warnOnce(forcedOwnerWarning);
+  else if (forceOwner === undefined) transport.warnOnce(`${warning}. ${forceAdvice}`);
+  return forceOwner ? owner : named;
+}
+
+/**
+ * Returns the owner that a call names, if any. Throws if the collection forces another one.
+ *
+ * @param {OwnerInput | undefined} owner
+ * @param {Target} target
+ */
+export function allowedOwner(owner, target) {
+  const named = ownerOf(owner);
+  if (!target.forceOwner || !named || keyOf(named) === keyOf(target.owner)) return named;
+  const [forced, other] = [target.owner, named].map((one) => JSON.stringify(one));
+  throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${other}`);
 }
 
 /**

@@ -58,7 +58,7 @@ export async function putMany(scope, docs, options) {
     if (embedder) await vectorWait.poll(sent);
   };
   for await (const doc of docs) {
-    const input = inputOf(doc, scope.owner, scope.transport);
+    const input = inputOf(doc, scope);
     const { id, fields, bytes } = input;
     ids.push(id);
     if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });

@@ -2,7 +2,7 @@
 // OptionCheck.
 import { conditionNames } from "./conditions.js";
 import { isObject, ownerOf } from "./documents.js";
-import { isCondition, isGuard, resemblesOwner, restricts } from "./restrictions.js";
+import { isCondition, isForceOwner, isGuard, resemblesOwner, restricts } from "./restrictions.js";
 
 /** @import { Owner } from "./index.js" */
 /** @import { Warner } from "./documents.js" */
@@ -20,7 +20,8 @@ const write = [...common, "wait"];
 const presentation = ["order", "orderBy", "texts", "vectors", "partial", "onMissingShards"];
 const paging = ["limit", "cursor"];
 const counting = [...read, ...conditionNames, "owners"];
-const ranking = ["ids", "limit", "minRelevance", "recency", "around", "rerank"];
+const ranking = ["ids", "limit", "minRelevance", "recency", "around", "now", "rerank", "neighbors"];
+const appending = [...write, "vector", "vectors", "model", "split", "create"];
 const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
 // These options don't affect which documents are selected, so a call that doesn't have them can ignore them. That lets
@@ -54,12 +55,13 @@ function forWrite(name, value, owner) {
 }
 
 /**
- * Leaves unknown settings for the node to check, but refuses conditions and misspellings of `owner` at once. The node
- * sees the settings only at the first write. Until then, reads would return the documents of all owners.
+ * Leaves unknown settings for the node to check, but refuses conditions and misspellings of `owner` and `forceOwner`
+ * at once. The node sees the settings only at the first write. Until then, reads could return other owners' documents.
  *
  * @type {Rule}
  */
 function forSettings(name, value) {
+  if (isForceOwner(name)) return "refuse";
   return forWrite(resemblesOwner(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
 }
 
@@ -81,7 +83,8 @@ const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
 const calls = {
   Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
   collections: [read, forRead],
-  collection: [[...settings, "owner", "ids", "createCollection"], forSettings],
+  collection: [[...settings, "owner", "forceOwner", "ids", "createCollection"], forSettings],
+  forOwner: [["forceOwner"], (name) => (isForceOwner(name) ? "refuse" : "warn")],
   create: [[...common, "revision", "absent"], forWrite],
   info: [common, forRead],
   configure: [[...common, "revision"], forWrite],
@@ -89,7 +92,8 @@ const calls = {
   reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], forChange],
   drop: [[...common, "revision"], forChange],
   put: [[...write, "new", "revision", "absent"], forWrite],
-  append: [[...write, "vector", "vectors", "model", "split", "revision"], forWrite],
+  append: [[...appending, "revision"], forWrite],
+  "append with create": [[...appending, "metadata"], forWrite],
   putMany: [write, forWrite],
   putFile: [
     [...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals",
@@ -113,7 +117,7 @@ const calls = {
   search: [
     [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
       "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
-      "exact", "neighbors"],
+      "exact"],
     leaveToNode,
   ],
   remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],

@@ -88,3 +88,6 @@ export const isCondition = matcherOf([
 
 /** Matches the names of options that are meant to keep a write from being applied. A read can ignore them. */
 export const isGuard = matcherOf(["revision", "dryrun"]);
+
+/** Matches other spellings of forceOwner, such as force_owner. */
+export const isForceOwner = matcherOf(["forceowner"]);

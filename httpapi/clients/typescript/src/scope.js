@@ -25,22 +25,28 @@ export class Scope {
    * @param {Settings} fields.settings
    * @param {string} fields.name
    * @param {Owner} [fields.owner]
+   * @param {boolean} [fields.forceOwner] as in OwnerOptions
    * @param {number} [fields.ownTimeout] the client's timeout, unless that is the default
    * @param {number} [fields.deadline] of all requests together, by performance.now()
    */
-  constructor({ transport, settings, name, owner, ownTimeout, deadline = Infinity }) {
+  constructor({ transport, settings, name, owner, forceOwner, ownTimeout, deadline = Infinity }) {
+    if (forceOwner && !owner) throw new TypeError('snipdb: forceOwner: true needs an owner, such as ["user", "ana"]');
     this.transport = transport;
     this.settings = settings;
     this.name = name;
     this.path = collectionPath(name);
     this.owner = owner;
+    this.forceOwner = forceOwner ?? undefined; // null counts as absent
     this.ownTimeout = ownTimeout;
     this.deadline = deadline;
   }
 
-  /** @param {Owner | undefined} owner */
-  forOwner(owner) {
-    return new Scope({ ...this, owner });
+  /**
+   * @param {Owner | undefined} owner
+   * @param {boolean} [forceOwner]
+   */
+  forOwner(owner, forceOwner) {
+    return new Scope({ ...this, owner, forceOwner });
   }
 
   /** @param {number} deadline */

@@ -21,7 +21,7 @@ export class Settings {
   /**
    * @param {Transport} transport
    * @param {string} path
-   * @param {Omit<CollectionOptions, "owner">} options
+   * @param {Omit<CollectionOptions, "owner" | "forceOwner">} options
    */
   constructor(transport, path, { createCollection = true, ...wanted }) {
     if (!["global", "per_owner"].includes(wanted.ids ?? "global")) {

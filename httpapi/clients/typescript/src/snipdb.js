@@ -51,10 +51,11 @@ export class Snipdb {
    * @returns {Collection<Meta>}
    */
   collection(name, options) {
-    const { owner, ...wanted } = this.#check.accepted("collection", options);
+    const { owner, forceOwner, ...wanted } = this.#check.accepted("collection", options);
     const transport = this.#transport;
     const settings = new Settings(transport, collectionPath(name), wanted);
-    const scope = new Scope({ transport, settings, name, owner: ownerOf(owner), ownTimeout: this.#ownTimeout });
+    const ownTimeout = this.#ownTimeout;
+    const scope = new Scope({ transport, settings, name, owner: ownerOf(owner), forceOwner, ownTimeout });
     return new Collection(scope, this.#check);
   }
 }

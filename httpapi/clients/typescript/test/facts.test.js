@@ -30,11 +30,13 @@ test("a fact changes", withNodes, async () => {
   assert.deepEqual([await memory.count(), await other.count()], [0, 1]);
 });
 
-test("hits and facts have their slide, and hits their neighbours", withNodes, async () => {
+test("hits and facts have their slide and their neighbours", withNodes, async () => {
   const decks = new Snipdb({ endpoints, strict: true }).collection(`decks-${randomUUID()}`, { embedder: "" });
   const content = ["# Slide 1\n\nhook", "# Slide 3: Costs\n\ncrane"];
   await decks.put({ id: "a.pptx", content, metadata: { format: "powerpoint" } });
-  const [hit] = await decks.search("crane", { neighbors: 1 });
-  assert.deepEqual([hit.slide, hit.before, hit.after], [3, [{ index: 0, slide: 1, content: content[0] }], []]);
+  for (const call of ["search", "recall"]) {
+    const [hit] = await decks[call]("crane", { neighbors: 1 });
+    assert.deepEqual([hit.slide, hit.before, hit.after], [3, [{ index: 0, slide: 1, content: content[0] }], []]);
+  }
   assert.equal((await decks.recall("crane"))[0].slide, 3);
 });

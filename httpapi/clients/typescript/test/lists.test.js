@@ -81,6 +81,8 @@ withDocuments("a named owner is never replaced silently", 1, async (guest, t) =>
   const owner = { type: "user", id: "ben" };
   const row = { content: "a row of the application's own database", owner, updatedAt: day(0) };
   assert.equal((await account.put(row)).owner.id, "ben");
+  assert.match(warn.mock.calls[0].arguments[0], /a record names another owner/);
+  warn.mock.resetCalls();
   const doc = await guest.get(0);
   await account.put(doc);
   await account.put(structuredClone(await account.get(0)));

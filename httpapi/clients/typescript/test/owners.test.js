@@ -54,6 +54,53 @@ withName("writes of several requests keep to the owner", async (name) => {
   assert.deepEqual((await everybody.get(["x"], { texts: false })).map((doc) => doc.snippetCount), [1, 3, 3]);
 });
 
+const record = { id: "x", content: "new", owner: a2 };
+const writesOfRecords = {
+  put: (notes) => notes.put(record),
+  "put with a pair": (notes) => notes.put({ ...record, owner: [a2.type, a2.id] }),
+  "put of a changed copy": (notes) => notes.put({ ...record, snippetCount: 1, snipdbOwner: "agent/a1" }),
+  putMany: (notes) => notes.putMany([record]),
+  batch: (notes) => notes.batch([{ op: "put", ...record }]),
+};
+
+for (const [call, write] of Object.entries(writesOfRecords)) {
+  test(`a record in ${call} names another owner`, withNodes, async (t) => {
+    const warn = t.mock.method(console, "warn", () => {}).mock;
+    for (const [forceOwner, owner, warning] of [
+      [true, a1, /is stored under the owner of this collection/],
+      [undefined, a2, /open it with forceOwner: true/],
+      [false, a2, /^$/],
+    ]) {
+      const everybody = new Snipdb({ endpoints }).collection(`owners-${randomUUID()}`, { ids: "per_owner" });
+      await everybody.put({ ...record, content: "old" });
+      warn.resetCalls();
+      await write(everybody.forOwner(a1, { forceOwner }));
+      assert.deepEqual(await texts(everybody), new Map([[keyOf(record), "old"], [keyOf({ id: "x", owner }), "new"]]));
+      assert.match(warn.calls.map((one) => one.arguments[0]).join(), warning);
+    }
+  });
+}
+
+// The table in cmd/internal/test/reach tries each call on documents with a forced owner.
+test("a forced owner stays", async () => {
+  const offline = new Snipdb({ endpoints: "http://n1:8001", fetch: () => assert.fail("nothing is to be sent") });
+  const everybody = offline.collection("notes");
+  assert.throws(() => everybody.forOwner(undefined, { forceOwner: true }), /needs an owner/);
+  assert.throws(() => everybody.forOwner(a1, { force_owner: true }), /no option/);
+  assert.throws(() => offline.collection("notes", { owner: a1, force_owner: true }), /no option/);
+  const forced = offline.collection("notes", { owner: a1, forceOwner: true });
+  await assert.rejects(forced.forOwner(a1).count({ owners: [a1, a2] }), /can't name/);
+  for (const [owner, forceOwner] of [[a2, undefined], [a2, true], [undefined, undefined], [a1, false]]) {
+    assert.throws(() => forced.forOwner(owner, { forceOwner }), /forOwner can't change/);
+  }
+});
+
+withName("another spelling of owners doesn't get past the collection's owner", async (name) => {
+  await db.collection(name).put(record);
+  const forced = db.collection(name, { owner: a1, forceOwner: true });
+  assert.deepEqual(await forced.search("new", { ownerſ: [a2] }), []); // the nodes fold "ſ" to "s"
+});
+
 withName("the ids are fixed", async (name) => {
   await db.collection(name).create();
   const mine = db.collection(name, { owner: a1, ids: "per_owner" });

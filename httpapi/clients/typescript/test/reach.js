@@ -45,8 +45,8 @@ function storeArguments({ call, id }, { where: filter, ...others }) {
 }
 
 /** Opens a new client for each call, because a client gives each warning once. */
-function open(name, owner) {
-  const collection = new Snipdb({ endpoints, strict: mode === "strict" }).collection(name, { owner });
+function open(name, options) {
+  const collection = new Snipdb({ endpoints, strict: mode === "strict" }).collection(name, options);
   const embeddings = { embedQuery: () => [1, 0], embedDocuments: () => [[0, 1]] };
   return SnipdbVectorStore ? new SnipdbVectorStore(embeddings, { collection }) : collection;
 }
@@ -60,7 +60,8 @@ async function completed(result) {
 
 async function outcomeOf(request) {
   const entries = Object.entries(request.options).map(([name, value]) => [camelCase(name), value ?? undefined]);
-  const { as: owner, ...options } = Object.fromEntries(entries);
+  const { as: owner, forced, ...options } = Object.fromEntries(entries);
+  const ofCollection = "forced" in request.options ? { owner: forced, forceOwner: true } : { owner };
   const args = (SnipdbVectorStore ? storeArguments : clientArguments)(request, options);
   if (!args) return { inexpressible: true };
   const warnings = [];
@@ -68,7 +69,7 @@ async function outcomeOf(request) {
   const method = camelCase(request.call.split(" ")[0]);
   let result;
   try {
-    result = await completed(open(request.collection, owner)[method](...args));
+    result = await completed(open(request.collection, ofCollection)[method](...args));
   } catch (error) {
     if (!(error instanceof SnipdbError) && !error.message.startsWith("snipdb: ")) throw error;
     return { refusal: String(error) };

@@ -44,6 +44,12 @@ export async function use(db: Snipdb): Promise<void> {
     change.id;
     if (!change.reset && !change.deleted) await notes.forOwner(change.owner).put(change.document);
   }
+  const guest = notes.forOwner(["user", "guest"], { forceOwner: true });
+  await guest.append("chat", "turn", { create: true, metadata: { reads: 0 } });
+  (await guest.recall("text", { now: "2026-05-08T18:00:00+09:00", neighbors: 1 }))[0]?.before;
+  [{ type: "user", id: "ana" }].map(notes.forOwner.bind(notes)); // map's second argument isn't taken for options
+  // @ts-expect-error: a Date has no offset
+  await notes.search("text", { now: new Date() });
   // @ts-expect-error: the ids are fixed when a collection is created
   await notes.configure({ ids: "per_owner" });
 }

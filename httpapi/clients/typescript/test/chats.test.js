@@ -1,0 +1,75 @@
+// Keeping a chat, and asking about it in the user's time, with real nodes: SNIPDB_ENDPOINTS=http://… node --test
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import test from "node:test";
+import { Snipdb } from "snipdb";
+
+const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
+const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
+const [ana, ben] = ["ana", "ben"].map((id) => ["user", id]);
+
+const newCollection = (options) => new Snipdb({ endpoints, strict: true }).collection(`chats-${randomUUID()}`, options);
+const mocked = (fetch) => new Snipdb({ endpoints: "http://n1:8001", fetch }).collection("chats");
+const textsOf = (doc) => doc.snippets.map(({ content }) => content);
+
+test("append creates only if asked", withNodes, async () => {
+  const chats = newCollection();
+  await assert.rejects(chats.append("chat", "late"), { code: "not_found" });
+  await assert.rejects(chats.append("chat", "one", { metadata: { n: 1 } }), /no option "metadata"/);
+  await assert.rejects(chats.append("chat", "one", { create: true, revision: 3 }), /no option "revision"/);
+  await chats.append("chat", "one", { vector: [1, 0], create: true, metadata: { n: 1 } });
+  await chats.append("chat", "two", { vector: [0, 1], create: true, metadata: { n: 2 } });
+  const chat = await chats.get("chat");
+  assert.deepEqual([textsOf(chat), chat.metadata], [["one", "two"], { n: 1 }]);
+
+  await assert.rejects(chats.append("refused", "text", { vector: [1, 0, 0], create: true }), /dimension/);
+  assert.equal(await chats.get("refused"), null);
+});
+
+test("concurrent first turns are all kept", withNodes, async () => {
+  const chats = newCollection({ owner: ana, ids: "per_owner" });
+  const turns = Array.from({ length: 8 }, (_, n) => `turn ${n}`);
+  await Promise.all(turns.map((turn) => chats.append("chat", turn, { create: true })));
+  assert.deepEqual(textsOf(await chats.get("chat")).sort(), turns);
+});
+
+test("append does not create under a taken id", withNodes, async () => {
+  const chats = newCollection();
+  await chats.put({ id: "chat", content: "Ben's", owner: ben });
+  const refusal = { code: "owner_conflict", outcome: "not_applied" };
+  await assert.rejects(chats.forOwner(ana).append("chat", "Ana's", { create: true }), refusal);
+  assert.equal((await chats.get("chat")).content, "Ben's");
+});
+
+test("the writer that loses the race appends", async () => {
+  const refusals = [[404, "not_found"], [412, "already_exists"]];
+  const sent = [];
+  const chats = mocked((_, { method, headers, body }) => {
+    sent.push([method, headers["If-None-Match"], JSON.parse(body).snippets]);
+    const [status, code] = refusals.shift() ?? [];
+    return code ? Response.json({ code, outcome: "not_applied" }, { status }) : Response.json({ id: "chat" });
+  });
+  await chats.append("chat", "turn", { create: true });
+  const texts = [{ content: "turn" }];
+  assert.deepEqual(sent, [["POST", undefined, texts], ["PUT", "*", texts], ["POST", undefined, texts]]);
+});
+
+for (const call of ["search", "recall"]) {
+  test(`in ${call}, yesterday is the user's`, withNodes, async () => {
+    const chats = newCollection();
+    const now = "2026-02-12T08:00:00+09:00"; // in UTC, it is still February 11
+    for (const [id, hours] of [["today", 1], ["yesterday", 12], ["before", 36]]) {
+      await chats.put({ id, content: "We decided on a logo.", createdAt: new Date(Date.parse(now) - hours * 3600e3) });
+    }
+    for (const given of [now, `${now}[Asia/Tokyo]`]) {
+      assert.equal((await chats[call]("What did we decide yesterday?", { now: given }))[0].id, "yesterday");
+    }
+  });
+
+  test(`in ${call}, now needs an offset`, async () => {
+    const chats = mocked(() => assert.fail("nothing is to be sent"));
+    for (const now of [new Date(), Date.now(), "2026-02-12T08:00:00", "2026-02-12", ""]) {
+      await assert.rejects(chats[call]("yesterday", { now }), { name: "TypeError", message: /with its offset/ });
+    }
+  });
+}
