@@ -64,7 +64,7 @@ func (a arguments) value(name string) any {
 		return nil
 	}
 	switch name {
-	case "as", "owner", "read_owner":
+	case "as", "forced", "owner", "read_owner":
 		return user(text)
 	case "owners":
 		owners := []wire.Owner{}

@@ -58,13 +58,15 @@ func (f frontEnd) columns(row call) (columns []condition) {
 		first, rest, _ := strings.Cut(c.arguments, " ")
 		args := parseArguments(c.arguments)
 		isUnknown := c.flags.has(misspelt | label)
+		isRepeat := tried[first] && !args.within(row.obeys)
 		switch {
 		case !isUnknown && !args.within(vocabulary):
 		case isUnknown && row.kind != uploads && !parseArguments(rest).within(row.obeys):
 			// Skip: the call may refuse the other arguments, so a refusal would say nothing about the unknown name.
-		case tried[first] && !args.within(row.obeys) && row.kind != changes && row.kind != uploads:
-			// Skip: the call has already been tried with these arguments one by one.
-		case row.kind == stores && !args.within("as owner onwer repeated_owner read_owner"):
+		case isRepeat && row.kind != changes && row.kind != uploads && !args.has("forced"):
+			// Skip: the call has already been tried with these arguments one by one. A forced owner is tried with all
+			// of them, because it must also hold against arguments that the call obeys without documenting them.
+		case row.kind == stores && !args.within("as forced owner onwer repeated_owner read_owner"):
 			// Skip: when a call stores a document, other arguments such as tags are content, not conditions.
 		case row.kind.needsIDs() && args["ids"] == absent:
 		default:
@@ -147,7 +149,7 @@ func (f frontEnd) expect(row call, c condition) expectation {
 	if strings.HasSuffix(row.name, "(replaces)") && len(want.documents) > 0 {
 		want.documents = append(want.documents, "ben:successor")
 	}
-	if row.kind == changes && args.given().within("as") {
+	if row.kind == changes && args.given().within("as forced") {
 		// A bulk change requires a condition, and the owner of a client's collection object doesn't count as one. Go's
 		// OwnedBy does count, because it is passed to the call itself.
 		want.mayRefuse = true

@@ -72,7 +72,7 @@ func startScript(t *testing.T, dir, program string, args ...string) driver {
 			options[name] = r.args.value(name)
 			// Pass an empty owner as "", which is falsy in Python and JavaScript. Go's zero Owner would arrive as an
 			// object.
-			if text == "" && (name == "as" || name == "owner") {
+			if text == "" && (name == "as" || name == "forced" || name == "owner") {
 				options[name] = ""
 			}
 		}

@@ -62,6 +62,18 @@ var conditions = []condition{
 	{"read_owner=ben as=ana owner=ben", "ben1 ben2", onlyReads},
 	{"read_owner=team as=ana owner=ben", none, mayRefuse},
 
+	// forced is like "as", but the collection object is opened with force_owner, so no argument gets past its owner.
+	{"forced=ana", "ana1 ana2", 0},
+	{"forced=ben", "ben1 ben2", 0},
+	{"forced=ana where=red", "ana1", 0},
+	{"forced=ana ids=ana1,ben2", "ana1", 0},
+	{"forced=ben owner=ben", "ben1 ben2", 0},
+	{"forced=ana owner=ben", none, mayRefuse},
+	{"forced=ana owners=ana", "ana1 ana2", 0},
+	{"forced=ana owners=ana,ben", none, mayRefuse},
+	{"forced=", none, mayRefuse},
+	{"forced=null", none, mayRefuse},
+
 	// Arguments with empty values.
 	{"owners=", none, mayRefuse},
 	{"owners= where=blue", none, mayRefuse},
@@ -123,6 +135,13 @@ var uploadConditions = []condition{
 	// A sync deletes nothing of other owners.
 	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", "ana:ben2", warns},
 	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true owner=ana force_owner=true", "ana:ben2", warns},
+
+	// A collection object that forces its owner does so in every upload.
+	{"file=ben:ben2 forced=ana", "ana:ben2", warns},
+	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true forced=ana", "ana:ben2", warns},
+	{"file=ben:ben2 forced=ana owner=ben", none, mayRefuse},
+	{"file=ben:ben2 forced=ana force_owner=false", none, mayRefuse},
+	{"file=ben:ben2 forced=ana owner_field=author", none, mayRefuse},
 
 	{"file=ben:ben2 force_owner=true", none, mayRefuse},
 	{"file=ben:ben2 owner= force_owner=true", none, mayRefuse},
@@ -216,31 +235,31 @@ var goCalls = []call{
 // clientCalls are the calls of the Python client, with and without asyncio. The TypeScript client has the same calls,
 // with names in camel case.
 var clientCalls = []call{
-	{"search", finds, "as owners ids" + filters},
-	{"recall", finds, "as owners ids" + facts},
-	{"list", finds, "as owner owners" + filters},
-	{"page", finds, "as owner owners" + filters},
-	{"changes", finds, "as"},
-	{"count", counts, "as owner owners" + filters},
-	{"count_by", finds, "as owner owners" + filters},
-	{"usage", counts, "as"},
-	{"usage_by_owner", counts, "as"},
-	{"get", readsOne, "as"},
-	{"get (ids)", readsListed, "as ids"},
-	{"delete", changes, "as owner ids" + filters},
-	{"delete (ids)", changesListed, "as ids"},
-	{"update_many", changes, "as owner" + filters},
-	{"forget", changesListed, "as ids"},
-	{"remember", stores, "as"},
-	{"put", stores, "as owner"},
-	{"put_many", stores, "as owner"},
-	{"batch", changesOne, "as owner"},
-	{"update", changesOne, "as"},
-	{"update (function)", changesOne, "as"},
-	{"append", changesOne, "as"},
+	{"search", finds, "as forced owners ids" + filters},
+	{"recall", finds, "as forced owners ids" + facts},
+	{"list", finds, "as forced owner owners" + filters},
+	{"page", finds, "as forced owner owners" + filters},
+	{"changes", finds, "as forced"},
+	{"count", counts, "as forced owner owners" + filters},
+	{"count_by", finds, "as forced owner owners" + filters},
+	{"usage", counts, "as forced"},
+	{"usage_by_owner", counts, "as forced"},
+	{"get", readsOne, "as forced"},
+	{"get (ids)", readsListed, "as forced ids"},
+	{"delete", changes, "as forced owner ids" + filters},
+	{"delete (ids)", changesListed, "as forced ids"},
+	{"update_many", changes, "as forced owner" + filters},
+	{"forget", changesListed, "as forced ids"},
+	{"remember", stores, "as forced"},
+	{"put", stores, "as forced owner"},
+	{"put_many", stores, "as forced owner"},
+	{"batch", changesOne, "as forced owner"},
+	{"update", changesOne, "as forced"},
+	{"update (function)", changesOne, "as forced"},
+	{"append", changesOne, "as forced"},
 	{"drop", clears, ""},
-	{"put_file", uploads, "as" + files},
-	{"put_folder", uploads, "as owner force_owner"},
+	{"put_file", uploads, "as forced" + files},
+	{"put_folder", uploads, "as forced owner force_owner"},
 }
 
 var snipctlCalls = []call{
@@ -273,45 +292,45 @@ var mcpCalls = []call{
 }
 
 var langChainCalls = []call{
-	{"similarity_search", finds, "as owners ids" + filters},
-	{"similarity_search_with_score", finds, "as owners ids" + filters},
-	{"similarity_search_by_vector", finds, "as owners ids" + filters},
-	{"max_marginal_relevance_search", finds, "as owners ids" + filters},
-	{"max_marginal_relevance_search_by_vector", finds, "as owners ids" + filters},
-	{"get_by_ids", readsListed, "as ids"},
-	{"delete", clears, "as ids"},
-	{"add_texts", stores, "as"},
+	{"similarity_search", finds, "as forced owners ids" + filters},
+	{"similarity_search_with_score", finds, "as forced owners ids" + filters},
+	{"similarity_search_by_vector", finds, "as forced owners ids" + filters},
+	{"max_marginal_relevance_search", finds, "as forced owners ids" + filters},
+	{"max_marginal_relevance_search_by_vector", finds, "as forced owners ids" + filters},
+	{"get_by_ids", readsListed, "as forced ids"},
+	{"delete", clears, "as forced ids"},
+	{"add_texts", stores, "as forced"},
 }
 
 var langChainJSCalls = []call{
-	{"similarity_search_vector_with_score", finds, "as where"},
-	{"max_marginal_relevance_search", finds, "as where"},
-	{"delete", changes, "as ids where"},
-	{"add_documents", stores, "as"},
-	{"add_vectors", stores, "as"},
+	{"similarity_search_vector_with_score", finds, "as forced where"},
+	{"max_marginal_relevance_search", finds, "as forced where"},
+	{"delete", changes, "as forced ids where"},
+	{"add_documents", stores, "as forced"},
+	{"add_vectors", stores, "as forced"},
 }
 
 var llamaIndexCalls = []call{
-	{"query", finds, "as owners ids" + filters},
-	{"aquery", finds, "as owners ids" + filters},
-	{"get_nodes", finds, "as ids where"},
-	{"aget_nodes", finds, "as ids where"},
-	{"delete_nodes", clears, "as ids where"},
-	{"adelete_nodes", clears, "as ids where"},
-	{"clear", clears, "as"},
-	{"aclear", clears, "as"},
-	{"delete", changesOne, "as"},
-	{"adelete", changesOne, "as"},
-	{"add", stores, "as"},
-	{"async_add", stores, "as"},
+	{"query", finds, "as forced owners ids" + filters},
+	{"aquery", finds, "as forced owners ids" + filters},
+	{"get_nodes", finds, "as forced ids where"},
+	{"aget_nodes", finds, "as forced ids where"},
+	{"delete_nodes", clears, "as forced ids where"},
+	{"adelete_nodes", clears, "as forced ids where"},
+	{"clear", clears, "as forced"},
+	{"aclear", clears, "as forced"},
+	{"delete", changesOne, "as forced"},
+	{"adelete", changesOne, "as forced"},
+	{"add", stores, "as forced"},
+	{"async_add", stores, "as forced"},
 }
 
 // LangGraph sends every operation on a store through batch or abatch. Only searches are tested here, because the other
 // operations derive their document ids from the owner.
 var langGraphCalls = []call{
-	{"batch", finds, "as where"},
-	{"batch (text)", finds, "as where"},
-	{"abatch", finds, "as where"},
+	{"batch", finds, "as forced where"},
+	{"batch (text)", finds, "as forced where"},
+	{"abatch", finds, "as forced where"},
 }
 
 // exceptions lists the combinations of call and condition whose expected result differs from the tables above.
@@ -367,6 +386,7 @@ var exceptions = []exception{
 	{"typescript", "put_folder", []condition{
 		{"file=ben:ben2 as=ana owner_field=author", "ana:ben2", label},
 		{"file=ben:ben2 owner=ana owner_field=author", "ana:ben2", label},
+		{"file=ben:ben2 forced=ana owner_field=author", "ana:ben2", label},
 	}},
 
 	// LlamaIndex passes node_ids=[] to mean all nodes.
