@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,8 @@ type Cache struct {
 	mu    sync.Mutex
 	sets  map[setKey]*cachedSet
 	loads map[setKey]*load
+	// stateChanged is signalled when a set changes its state.
+	stateChanged sync.Cond
 	// lru has the sets, the most recently searched first.
 	lru *list.List
 	// seen are the existing collections whose vectors a commit has changed since the start.
@@ -83,21 +86,20 @@ type setKey struct {
 	all   bool
 }
 
-// cachedSet is a set in the cache.
+// cachedSet is a set in the cache, or on its way there.
 type cachedSet struct {
 	setKey
+	// state is changed only by Cache.enter.
+	state state
+	// ownedSet is nil until the set has been loaded.
 	*ownedSet
 	// loadedAt is the first log index that the set knows (V1), and changedAt that of its last change.
 	loadedAt, changedAt uint64
-	// bytes is the set's part of Cache.used.
-	bytes    int64
+	// bytes is the set's part of Cache.used. During its load, that is the reserved memory.
+	bytes int64
+	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	element  *list.Element // in Cache.lru
-	// pagingIn is closed when no more spilled chunks are being made resident. It is nil if none are.
-	pagingIn chan struct{}
-	// superseded says that a purge or a rewrite has removed the set's spill file. The set must be loaded again, and is
-	// never written: its deleted vectors must not reach the disk after a purge.
-	superseded bool
 	// retryRewriteAt is when the spill file may be rewritten again, after a rewrite has failed.
 	retryRewriteAt time.Time
 	indexState
@@ -127,6 +129,7 @@ func New(db Database, o Options) *Cache {
 		training:         make(chan struct{}, 1),
 		fileWork:         make(chan struct{}, 1),
 	}
+	c.stateChanged.L = &c.mu
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
@@ -163,7 +166,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 		}
 		// The vector may be in two sets: that of the collection, and that of its owner.
 		for _, key := range []setKey{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
-			if load := c.loads[key]; load != nil && !load.abandoned {
+			if load := c.loads[key]; load != nil && !load.isAbandoned() {
 				load.missed.add(index, change)
 			}
 			if set := c.sets[key]; set != nil {
@@ -210,20 +213,21 @@ func (c *Cache) Retire(spaces []uint32) {
 
 // forget removes all that the cache knows of a deleted collection, except for its files.
 func (c *Cache) forget(coll uint32) {
-	c.removeSetsOf(coll)
-	for key, load := range c.loads {
-		if key.coll == coll {
-			load.abandoned = true
-		}
-	}
+	c.clear(coll)
 	delete(c.seen, coll)
 	delete(c.unstored, coll)
 }
 
-func (c *Cache) removeSetsOf(coll uint32) {
+// clear removes the sets and abandons the loads of a collection and its owners.
+func (c *Cache) clear(coll uint32) {
 	for key, set := range c.sets {
 		if key.coll == coll {
 			c.remove(set)
+		}
+	}
+	for key, load := range c.loads {
+		if key.coll == coll {
+			c.abandon(load)
 		}
 	}
 }
@@ -253,9 +257,7 @@ func (c *Cache) createIfFirst(coll uint32, v snippet.Vector) error {
 	if some, err := c.db.HasVectors(coll); some || err != nil {
 		return err
 	}
-	set := &cachedSet{setKey: key, ownedSet: newOwnedSet(v.Dimension()), loadedAt: c.db.Index()}
-	set.element = c.lru.PushBack(set)
-	c.sets[key] = set
+	c.enter(&cachedSet{setKey: key, ownedSet: newOwnedSet(v.Dimension()), loadedAt: c.db.Index()}, serving)
 	return nil
 }
 
@@ -283,20 +285,26 @@ func (c *Cache) account(set *cachedSet) {
 	set.bytes = bytes
 }
 
-func (c *Cache) remove(set *cachedSet) {
+// release takes a set's memory out of Cache.used.
+func (c *Cache) release(set *cachedSet) {
+	c.used -= set.bytes
+	set.bytes = 0
+}
+
+func (c *Cache) remove(set *cachedSet) { c.enter(set, absent) }
+
+// free gives up the memory of a set that has left the cache, and stops the work on its index.
+func (c *Cache) free(set *cachedSet) {
 	if set.stopIndexing != nil {
 		set.stopIndexing()
 	}
 	c.dropCodes(set, set.CodeBytes())
-	c.used -= set.bytes
-	set.bytes = 0
+	c.release(set)
 	if load := c.loads[set.setKey]; load != nil { // an index that a rewrite has moved stays in memory
 		c.addUsed(load.sharedBytes)
 		load.bytes += load.sharedBytes
 		load.sharedBytes = 0
 	}
-	c.lru.Remove(set.element)
-	delete(c.sets, set.setKey)
 }
 
 // Request describes the vectors that a search needs.
@@ -333,16 +341,13 @@ func (c *Cache) Get(ctx context.Context, r Request) (*Snapshot, error) {
 		c.diskSearches.Add(1)
 	}
 	for _, load := range loads {
-		select {
-		case <-load.done:
-			if load.err != nil {
-				return nil, load.err
-			}
-		case <-load.slow: // writing a spill file may take minutes, so the search reads the stored vectors instead
+		err := load.await(ctx)
+		if errors.Is(err, errDontWait) {
 			c.diskSearches.Add(1)
 			return nil, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return snapshot, err
@@ -416,7 +421,7 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 		c.maintainIndex(set, true)
 		scope.Index = set.index
 	}
-	if chunk, _ := set.NextSpilled(); chunk != nil && set.pagingIn == nil {
+	if set.SpilledChunks() > 0 && set.state != pagingIn {
 		c.diskSearches.Add(1)
 	}
 	return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}

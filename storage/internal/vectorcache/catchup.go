@@ -63,13 +63,13 @@ func (m *missedChanges) takeUpTo(index uint64) []missedChange {
 
 // catchUp updates a set that was read at log index at. It runs rounds until load.missed holds all remaining changes
 // with their vectors, so that install can apply them. It returns the log index that the set has reached.
-func (c *Cache) catchUp(set *ownedSet, at uint64, coll uint32, load *load) (_ uint64, err error) {
+func (c *Cache) catchUp(set *ownedSet, at uint64, load *load) (_ uint64, err error) {
 	for err == nil {
 		c.mu.Lock()
 		missed := &load.missed
 		missed.takeUpTo(at) // the set has these already
 		overflowed := missed.overflowed
-		final := load.abandoned || !missed.keysOnly && !overflowed
+		final := load.isAbandoned() || !missed.keysOnly && !overflowed
 		missed.final = final
 		missed.bytes = 0
 		missed.keysOnly = false
@@ -80,13 +80,13 @@ func (c *Cache) catchUp(set *ownedSet, at uint64, coll uint32, load *load) (_ ui
 		case overflowed:
 			return 0, errStartOver
 		}
-		at, err = c.catchUpOnce(set, coll, load)
+		at, err = c.catchUpOnce(set, load)
 	}
 	return 0, err
 }
 
 // catchUpOnce is one round of catchUp.
-func (c *Cache) catchUpOnce(set *ownedSet, coll uint32, load *load) (at uint64, err error) {
+func (c *Cache) catchUpOnce(set *ownedSet, load *load) (at uint64, err error) {
 	view, err := c.db.View()
 	if err != nil {
 		return 0, err
@@ -98,7 +98,7 @@ func (c *Cache) catchUpOnce(set *ownedSet, coll uint32, load *load) (at uint64, 
 	c.mu.Unlock()
 	for batch := range slices.Chunk(changes, minWriteRows) {
 		for _, change := range batch {
-			v, err := view.Vector(coll, change.Key)
+			v, err := view.Vector(load.coll, change.Key)
 			switch {
 			case err != nil:
 				return 0, err
@@ -110,7 +110,7 @@ func (c *Cache) catchUpOnce(set *ownedSet, coll uint32, load *load) (at uint64, 
 				set.put(at, change.Key, v)
 			}
 		}
-		if err := errors.Join(c.spill(set, coll, load), c.ctx.Err()); err != nil {
+		if err := errors.Join(c.spill(set, load), c.ctx.Err()); err != nil {
 			return 0, err
 		}
 	}

@@ -86,7 +86,7 @@ func (c *Cache) maintainCodes(set *cachedSet) {
 
 // mayEncode reports whether a set wants the codes of another chunk, and there is room for them.
 func (c *Cache) mayEncode(set *cachedSet) bool {
-	if !set.codesWanted || c.sets[set.setKey] != set || c.ctx.Err() != nil {
+	if !set.codesWanted || !set.inCache() || c.ctx.Err() != nil {
 		return false
 	}
 	chunk, bytes := set.NextUncoded()

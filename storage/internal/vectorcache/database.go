@@ -3,6 +3,7 @@
 // Database.
 //
 //	cache.go     commits, and the snapshots that searches take
+//	state.go     the states of a set, and the function that changes them
 //	owners.go    the rows of each owner
 //	warm.go      loading all collections after a start
 //	loadplan.go  which loads a search waits for

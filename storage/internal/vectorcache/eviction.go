@@ -128,7 +128,7 @@ func (c *Cache) admitResident(need int64) bool {
 // collection that doesn't fit into the memory is loaded into its spill file.
 func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64) *load {
 	if c.admitResident(need) {
-		return c.startLoad(key, need, false)
+		return c.startLoad(key, loading, need, false)
 	}
 	need = bytesIfSpilled(coll, need)
 	if need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
@@ -139,7 +139,7 @@ func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64
 	if !c.admit(need) {
 		return nil
 	}
-	return c.startLoad(key, need, true)
+	return c.startLoad(key, loading, need, true)
 }
 
 // bytesIfSpilled returns the memory that a collection needs if its quantized values stay in the spill file, including
@@ -151,39 +151,37 @@ func bytesIfSpilled(coll *snippet.Collection, resident int64) int64 {
 
 // pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
 func (c *Cache) pageIn(set *cachedSet) {
-	if set.pagingIn != nil || !c.mayPageIn(set) {
+	if set.state != serving || !c.mayPageIn(set) {
 		return
 	}
-	set.pagingIn = make(chan struct{})
+	c.enter(set, pagingIn)
 	c.background.Go(func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for c.ctx.Err() == nil && c.mayPageIn(set) {
+		for c.ctx.Err() == nil && set.state == pagingIn && c.mayPageIn(set) {
 			chunk, _ := set.NextSpilled()
 			c.mu.Unlock() // commits and searches must not wait for the disk
 			bytes := chunk.Read(nil)
 			c.mu.Lock()
 			// Meanwhile, the set may have been evicted, or have spilled further chunks.
 			next, _ := set.NextSpilled()
-			stillWanted := next == chunk && c.sets[set.setKey] == set
+			stillWanted := next == chunk && set.state == pagingIn
 			if bytes != nil && stillWanted {
 				set.MakeResident(bytes)
 				c.account(set)
 			}
 		}
-		close(set.pagingIn)
-		set.pagingIn = nil
+		if set.state == pagingIn {
+			c.enter(set, serving)
+		}
 		c.reloadIfNeeded(set) // a read may have found the file damaged
 	})
 }
 
 // mayPageIn reports whether a set has a spilled chunk, and there is room for it.
 func (c *Cache) mayPageIn(set *cachedSet) bool {
-	if set.borrowed != nil {
-		return false
-	}
 	chunk, bytes := set.NextSpilled()
-	if chunk == nil || c.sets[set.setKey] != set || set.file.damaged() || !c.mayBeResident(bytes) {
+	if chunk == nil || set.file.damaged() || !c.mayBeResident(bytes) {
 		return false
 	}
 	if c.used+bytes <= c.loadLimit() {
@@ -203,20 +201,21 @@ func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3
 // reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged or purged. Searches use the old
 // set meanwhile, if it is intact and there is room for both.
 func (c *Cache) reloadIfNeeded(set *cachedSet) {
-	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil {
+	if !set.inCache() || c.loads[set.setKey] != nil {
 		return
 	}
-	if set.borrowed != nil { // the collection's set will soon replace this one, so deleted rows don't matter
+	if set.state == ownerBorrowed { // the collection's set will soon replace this one, so deleted rows don't matter
 		if set.borrowed.Damaged() {
 			c.remove(set)
 		}
 		return
 	}
 	damaged := set.file.damaged()
-	if !damaged && !set.superseded && !wasteful(set.Deleted(), set.Len()) {
+	lostFile := set.state == superseded
+	if !damaged && !lostFile && !wasteful(set.Deleted(), set.Len()) {
 		return
 	}
-	if damaged || set.superseded {
+	if damaged || lostFile {
 		_ = os.Remove(c.spillPath(set.coll)) // if that fails, the next set is found damaged too
 	}
 	if damaged {
@@ -224,16 +223,19 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 	}
 	need := int64(set.Len()) * vector.BytesPerVector(set.dimension)
 	if c.mayBeResident(need) && c.admit(need) {
-		c.startLoad(set.setKey, need, false)
+		first := state(ownerReading)
+		if set.all {
+			first = loading
+		}
+		c.startLoad(set.setKey, first, need, false)
 		return
 	}
 	if c.startRewrite(set) {
 		return
 	}
 	// There is no room for both sets. Unless the old one is still worth keeping, it goes, and the next search loads the
-	// new one. It may be gone already, because it was damaged or because admit has evicted it.
-	worthKeeping := !set.superseded && set.Deleted() <= set.Len()/2
-	if !worthKeeping && c.sets[set.setKey] == set {
+	// new one.
+	if lostFile || set.Deleted() > set.Len()/2 {
 		c.remove(set)
 	}
 }
@@ -250,7 +252,7 @@ func (c *Cache) NotResident(colls []snippet.Collection) map[string]uint64 {
 		// Vectors that are being loaded or paged in don't count, because they aren't missing for lack of memory.
 		leftOnDisk := !c.cachedOrLoading(key) && c.warming == 0
 		switch set := c.sets[key]; {
-		case set != nil && set.pagingIn == nil && set.SpilledBytes() > 0:
+		case set != nil && set.state != pagingIn && set.SpilledBytes() > 0:
 			missing[coll.Name] = uint64(set.SpilledBytes() + c.missingIndexBytes(coll, set))
 		case leftOnDisk && coll.Embedded > 0:
 			missing[coll.Name] = coll.Embedded*uint64(vector.BytesPerVector(coll.Dimension)) +

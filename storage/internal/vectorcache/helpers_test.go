@@ -57,8 +57,24 @@ func (db *memoryDB) restart() {
 		Dir:        db.dir,
 		SpareBytes: func() (int64, error) { return 1 << 40, nil },
 		OutOfSpace: func() bool { return false },
-		Log:        slog.New(slog.DiscardHandler),
+		Log:        slog.New(slog.NewTextHandler(failOnWrite{db.tb}, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
+}
+
+// failOnWrite is a log destination that fails the test. The cache logs an error if it makes an unknown transition.
+type failOnWrite struct{ tb testing.TB }
+
+func (f failOnWrite) Write(line []byte) (int, error) {
+	f.tb.Errorf("%s", line)
+	return len(line), nil
+}
+
+// heldLoad registers the load of a whole collection, but doesn't run it.
+func (db *memoryDB) heldLoad(coll uint32, first state, spilled bool) *load {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	load, _ := db.addLoad(setKey{coll: coll, all: true}, first, 0, spilled)
+	return load
 }
 
 // warm calls Warm and waits for the loads.

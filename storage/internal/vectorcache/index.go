@@ -60,10 +60,12 @@ func (c *Cache) mayIndex(set *cachedSet) bool {
 	if !set.indexWanted || set.stopIndexing != nil { // one build or extension runs at a time
 		return false
 	}
-	if c.sets[set.setKey] != set || c.ctx.Err() != nil { // the set was evicted, or the cache is closed
+	if !set.inCache() || c.ctx.Err() != nil { // the set was evicted, or the cache is closed
 		return false
 	}
-	if load := c.loads[set.setKey]; load != nil && load.indexFrozen {
+	// From the last round of a rewrite's copy on, the index belongs to the new set. Other loads beside a set aren't
+	// spilled.
+	if load := c.loads[set.setKey]; load != nil && load.spilled && load.state != copying {
 		return false
 	}
 	return !set.file.damaged() && !c.now().Before(set.retryIndexAt)
@@ -116,7 +118,7 @@ func (c *Cache) maintainIndex(set *cachedSet, searched bool) {
 	if index != nil && index.Kind() == vector.FlatOnly && kind != vector.FlatOnly { // the lists may fit by now
 		outdated = true
 	}
-	if load := c.loads[set.setKey]; index != nil && load != nil && load.copying {
+	if load := c.loads[set.setKey]; index != nil && load != nil && load.state == copying {
 		outdated = false // a new build would block extensions, and the rewrite would cancel it anyway
 	}
 	flatBytes := vector.IndexBytes(vectors, set.dimension, vector.FlatOnly)
@@ -268,7 +270,7 @@ func (c *Cache) startIndexing(
 			close(set.extending)
 			set.extending = nil
 		}
-		if c.sets[set.setKey] != set {
+		if !set.inCache() {
 			return // the set was evicted or replaced meanwhile
 		}
 		if err != nil && ctx.Err() == nil {

@@ -21,7 +21,7 @@ func (db *memoryDB) settledIndex(c *snippet.Collection) (index *vector.Index, be
 		if index = set.index; index != nil {
 			behind = index.Behind(set.newest())
 		}
-		return len(db.loads) == 0 && set.stopIndexing == nil && set.pagingIn == nil
+		return len(db.loads) == 0 && set.stopIndexing == nil && set.state != pagingIn
 	})
 	return index, behind
 }

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"math"
 	"runtime"
-	"sync"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -21,138 +19,129 @@ const (
 	Splits     = 5
 )
 
-// load is a set that is being loaded.
+// load is the work of bringing a set into the cache.
 type load struct {
-	// done is closed when the load has ended, with err.
-	done chan struct{}
-	err  error
-	// bytes is the memory that is reserved for it.
-	bytes int64
-	// parallel says that the set is large enough to be read by several goroutines.
-	parallel bool
-	// spilled: the set doesn't fit into the memory, so it stays in its spill file. slow is closed if the file has to be
-	// written first, which no search waits for.
-	spilled  bool
-	slow     chan struct{}
-	markSlow func()
-	// urgent ends when no search waits for the load any more, because the load is done or slow.
-	urgent     context.Context
-	endUrgency context.CancelFunc
+	*cachedSet
+	// spilled says that the set doesn't fit into the memory, so that its rows stay in the spill file.
+	spilled bool
+	cancel  context.CancelFunc
+	// awaited ends when searches stop waiting for the load. See await for the causes.
+	awaited context.Context
+	endWait context.CancelCauseFunc
+	missed  missedChanges
+	// lender offers the spill file of a whole collection to the loads of its owners, each of which has a loan.
+	lender *lender
+	loan   loan
 	// writtenBytes is how much the load has appended to the spill file.
 	writtenBytes int64
-	// copying is set while a rewrite is in its first step (rewrite.go). inherited is the index state that the rewritten
-	// set takes over from the old set.
-	copying   bool
-	inherited indexState
-	// indexFrozen is set from the last round of a rewrite's copy on. No work on the old set's index starts any more,
-	// because that index is about to move to the new set.
-	indexFrozen bool
-	// sharedBytes is about the memory that the moved index shares with the old set's index. The old set accounts for
-	// that memory, and Cache.remove hands it over to the load.
+	// sharedBytes is about the memory that the index which a rewrite has moved shares with the old set's index. The old
+	// set accounts for that memory, and Cache.free hands it over to the load.
 	sharedBytes int64
 	// replacedBytes is the size of the old spill file, once a rewrite has replaced that file.
 	replacedBytes int64
-	// lender offers the spill file of a whole collection to the loads of its owners.
-	lender *lender
-	// searched is when a search last asked for the set; zero if none did.
-	searched time.Time
-	missed   missedChanges
-	// borrowsFrom and dimension are set if the load of a single owner borrows the collection's spill file. They may be
-	// set after startLoad while Cache.mu is still held, because the load's goroutine begins by taking that lock.
-	borrowsFrom *lender
-	dimension   int
-	// scansEarly is set with borrowsFrom. It lets the load read its owner's digests while the file is being indexed.
-	scansEarly bool
-	// abandoned says that the set isn't wanted any more, for example because its collection was deleted or purged.
-	abandoned bool
-	// cancel ends the load of a single owner early.
-	cancel context.CancelFunc
-	// purged: it began before a purge, so it must not write a spill file. Cache.fileMu guards it.
-	purged bool
 }
 
-func newLoad(bytes int64, spilled bool) *load {
-	l := &load{done: make(chan struct{}), bytes: bytes, spilled: spilled, slow: make(chan struct{})}
-	l.lender = newLender()
-	l.parallel = bytes >= splitBytes
-	l.urgent, l.endUrgency = context.WithCancel(context.Background())
-	l.markSlow = sync.OnceFunc(func() {
-		close(l.slow)
-		l.endUrgency()
-	})
-	return l
+var (
+	// errAbandoned ends a load whose set isn't wanted any more.
+	errAbandoned = errors.New("vectorcache: the load was abandoned")
+	// errDontWait makes the waiting searches read the stored vectors. Writing a spill file may take minutes, for example.
+	errDontWait = errors.New("vectorcache: the load isn't worth waiting for")
+)
+
+// await waits until the load has ended, with or without a set. The error is errDontWait, the load's or ctx's.
+func (l *load) await(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-l.awaited.Done():
+	}
+	if err := context.Cause(l.awaited); !errors.Is(err, ErrStale) {
+		return err
+	}
+	return nil
 }
 
-// startLoad starts a load in the background. The caller holds c.mu.
-func (c *Cache) startLoad(key setKey, bytes int64, spilled bool) *load {
-	load := newLoad(bytes, spilled)
-	c.loads[key] = load
-	c.addUsed(bytes)
+// addLoad registers a load in its first state, and reserves its memory. The context is for the load's work.
+func (c *Cache) addLoad(key setKey, first state, bytes int64, spilled bool) (*load, context.Context) {
+	load := &load{cachedSet: &cachedSet{setKey: key, bytes: bytes}, spilled: spilled, lender: newLender()}
+	load.awaited, load.endWait = context.WithCancelCause(context.Background())
 	ctx, cancel := context.WithCancel(c.ctx)
 	load.cancel = cancel
+	c.loads[key] = load
+	c.addUsed(bytes)
+	c.enter(load.cachedSet, first)
+	return load, ctx
+}
+
+// startLoad starts a load in the background. The caller holds c.mu, and may complete the load until it releases that.
+func (c *Cache) startLoad(key setKey, first state, bytes int64, spilled bool) *load {
+	load, ctx := c.addLoad(key, first, bytes, spilled)
 	c.background.Go(func() {
-		defer cancel()
-		read, at, err := c.read(ctx, key, load)
+		read, at, err := c.read(ctx, load)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		delete(c.loads, key)
-		c.used -= load.bytes
-		if key.all {
-			c.endLoans(key.coll)
-		}
-		// None of these cases is an error for searches. After a purge or a cancelled load, the waiting searches retry.
-		// After a failed rewrite, the old set still serves.
-		if errors.Is(err, errPurged) || ctx.Err() != nil || load.copying {
-			err = nil
-		}
-		if spilled && err != nil { // until the next try, searches read the stored vectors
-			c.retrySpillAt = c.now().Add(minResidency)
-			err = nil
-		}
-		if err == nil {
-			err = c.ctx.Err() // a closed cache must not get a set
-		}
-		load.err = err
-		if err == nil && read != nil {
-			c.install(key, load, read, at)
-		}
-		close(load.done)
-		load.endUrgency()
-		switch old := c.sets[key]; {
-		case old == nil:
-		case load.copying || load.purged:
-			// The old set may be keeping a purged file open, so reload it now instead of at the next search.
-			c.reloadIfNeeded(old)
-		case old.superseded && load.replacedBytes > 0:
-			// The rewrite has replaced the file, but has failed to catch up. Remove the old set, which would only start
-			// another rewrite. The next load can use the new file.
-			c.remove(old)
-		}
+		c.endLoad(load, read, at, err)
 	})
 	return load
 }
 
-// install adds a set that was read at a log index to the cache, and applies the changes that were committed since.
-func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
-	if load.abandoned {
+// endLoad takes the result of read. The caller holds c.mu.
+func (c *Cache) endLoad(load *load, read *ownedSet, at uint64, err error) {
+	load.cancel()
+	delete(c.loads, load.setKey)
+	c.release(load.cachedSet)
+	if load.all {
+		c.endLoans(load.coll)
+	}
+	interrupted := load.isAbandoned() || load.isCopying()
+	outcome := ErrStale // the waiting searches start again
+	switch {
+	case c.ctx.Err() != nil: // a closed cache must not get a set
+		outcome = c.ctx.Err()
+	case interrupted:
+	case err == nil:
+		c.install(load, read, at)
+	case load.spilled: // until the next try, searches read the stored vectors
+		c.retrySpillAt = c.now().Add(minResidency)
+	default:
+		outcome = err
+	}
+	load.endWait(outcome)
+	if load.inCache() {
 		return
 	}
-	set := &cachedSet{setKey: key, ownedSet: read, loadedAt: at, searched: load.searched, indexState: load.inherited}
-	old := c.sets[key]
+	c.enter(load.cachedSet, absent)
+	switch old := c.sets[load.setKey]; {
+	case old == nil:
+	case interrupted:
+		// The old set may be keeping a purged file open, so reload it now instead of at the next search.
+		c.reloadIfNeeded(old)
+	case load.replacedBytes > 0:
+		// The rewrite has replaced the file, but has failed to catch up. Remove the old set, which would only start
+		// another rewrite. The next load can use the new file.
+		c.remove(old)
+	}
+}
+
+// install adds a set that was read at a log index to the cache, and applies the changes that were committed since.
+func (c *Cache) install(load *load, read *ownedSet, at uint64) {
+	set := load.cachedSet
+	set.ownedSet = read
+	set.loadedAt = at
+	old := c.sets[set.setKey]
 	if old != nil {
 		set.searched = old.searched
 		c.remove(old)
 	}
-	if key.all { // no search will use the sets of the collection's owners again
-		c.removeSetsOf(key.coll)
-		c.cancelOwnerLoads(key.coll)
+	switch {
+	case set.all:
+		c.clear(set.coll) // no search will use the sets of the collection's owners again
+		c.enter(set, serving)
+	case set.borrowed != nil:
+		c.enter(set, ownerBorrowed)
+	default:
+		c.enter(set, ownerResident)
 	}
-	if set.searched.IsZero() { // no search has asked for it, so it is the first to give way
-		set.element = c.lru.PushBack(set)
-	} else {
-		set.element = c.lru.PushFront(set)
-	}
-	c.sets[key] = set
 	c.noteFileWork()
 	c.account(set)
 	set.Spill(c.used - c.opts.LimitBytes)
@@ -170,7 +159,7 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	}
 	for _, missed := range load.missed.list {
 		// The load's view has the changes up to at. And apply removes the set if it meets another dimension.
-		if missed.index > at && c.sets[key] == set {
+		if missed.index > at && set.inCache() {
 			c.apply(set, missed.index, missed.Change)
 		}
 	}
@@ -182,53 +171,36 @@ func (c *Cache) install(key setKey, load *load, read *ownedSet, at uint64) {
 	c.pageIn(set)
 }
 
-// cancelOwnerLoads ends the loads of a collection's single owners.
-func (c *Cache) cancelOwnerLoads(coll uint32) {
-	for key, load := range c.loads {
-		if key.coll == coll && !key.all {
-			c.cancelLoad(load)
-		}
-	}
-}
-
-// cancelLoad ends the load of a single owner. Its reserved memory is released at once, so that it doesn't keep out the
-// collection's own rows or its index.
-func (c *Cache) cancelLoad(load *load) {
-	load.abandoned = true
-	load.cancel()
-	c.used -= load.bytes
-	load.bytes = 0
-}
-
 // read reads a set, and returns the log index whose state the set reflects. The changes of all later commits are in
 // load.missed.
-func (c *Cache) read(ctx context.Context, key setKey, load *load) (*ownedSet, uint64, error) {
+func (c *Cache) read(ctx context.Context, load *load) (set *ownedSet, at uint64, err error) {
 	for {
-		source := func() (*ownedSet, uint64, error) { return c.readView(ctx, key, load) }
 		c.mu.Lock()
-		if load.copying {
-			source = func() (*ownedSet, uint64, error) { return c.rewrite(key, load) }
-		}
+		now := load.state
 		load.missed = missedChanges{} // the source will have all commits so far
-		load.inherited.index = nil
+		load.index = nil
 		load.sharedBytes = 0
 		c.mu.Unlock()
-		set, at, err := source()
+		switch now {
+		case abandoned, ownerAbandoned:
+			return nil, 0, errAbandoned
+		case copying:
+			set, at, err = c.rewrite(load)
+		default:
+			set, at, err = c.readView(ctx, load)
+		}
 		if err == nil {
 			set.BuildLookup()
-			at, err = c.catchUp(set, at, key.coll, load)
-		}
-		if err == nil {
-			return set, at, nil
+			at, err = c.catchUp(set, at, load)
 		}
 		if !errors.Is(err, errStartOver) {
-			return nil, 0, err
+			return set, at, err
 		}
 	}
 }
 
 // readView reads a set from a view of the database, and returns the view's log index.
-func (c *Cache) readView(ctx context.Context, key setKey, load *load) (*ownedSet, uint64, error) {
+func (c *Cache) readView(ctx context.Context, load *load) (*ownedSet, uint64, error) {
 	v, err := c.db.View()
 	if err != nil {
 		return nil, 0, err
@@ -236,44 +208,44 @@ func (c *Cache) readView(ctx context.Context, key setKey, load *load) (*ownedSet
 	defer v.Close()
 	var set *ownedSet
 	switch {
-	case key.all:
-		set, err = c.readWithFile(v, key.coll, load)
-	case load.borrowsFrom != nil:
-		set, err = c.borrowOwner(ctx, v, key, load)
+	case load.all:
+		set, err = c.readWithFile(v, load)
+	case load.loan.from != nil:
+		set, err = c.borrowOwner(ctx, v, load)
 	default:
 		err = errFileUseless
 	}
 	if errors.Is(err, errFileUseless) {
-		set, err = c.readDatabase(ctx, v, key, load)
+		set, err = c.readDatabase(ctx, v, load)
 	}
-	if err != nil {
-		return nil, 0, err
-	}
-	return set, v.Index(), nil
+	return set, v.Index(), err
 }
 
 // readDatabase reads all vectors of a set from the database.
-func (c *Cache) readDatabase(ctx context.Context, v View, key setKey, load *load) (_ *ownedSet, err error) {
+func (c *Cache) readDatabase(ctx context.Context, v View, load *load) (_ *ownedSet, err error) {
 	load.lender.offer(nil)
 	all := newOwnedSet(0)
 	if load.spilled {
 		// The set doesn't fit into the memory, so each piece goes to the spill file before the next one is read.
-		load.markSlow()
+		c.markSlow(load)
 		next := new(Key)
 		for next != nil {
-			if all, next, err = addVectors(ctx, all, v.VectorsFrom(key.coll, *next), writeBytes); err != nil {
+			if all, next, err = addVectors(ctx, all, v.VectorsFrom(load.coll, *next), writeBytes); err != nil {
 				return nil, err
 			}
-			if err = c.spill(all, key.coll, load); err != nil {
+			if err = c.spill(all, load); err != nil {
 				return nil, err
 			}
 		}
 	} else {
 		var owner *snippet.Owner
-		if !key.all {
-			owner = &key.owner
+		if !load.all {
+			owner = &load.owner
 		}
-		scans, err := v.Vectors(key.coll, owner, load.parallel)
+		c.mu.Lock()
+		split := load.bytes >= splitBytes
+		c.mu.Unlock()
+		scans, err := v.Vectors(load.coll, owner, split)
 		if err != nil {
 			return nil, err
 		}

@@ -114,14 +114,14 @@ func (s *fileContents) groupByOwner() (claimed int) {
 }
 
 // compact returns a set with only the claimed rows.
-func (s *fileContents) compact(c *Cache, coll uint32, load *load) (*ownedSet, error) {
+func (s *fileContents) compact(c *Cache, load *load) (*ownedSet, error) {
 	live := newOwnedSet(s.dimension)
 	buffer := vector.NewBuffer(s.dimension)
 	for _, chunk := range s.Chunks() {
 		if err := live.copyClaimed(chunk, buffer, s.owners); err != nil {
 			return nil, err
 		}
-		if err := c.spill(live, coll, load); err != nil {
+		if err := c.spill(live, load); err != nil {
 			return nil, err
 		}
 	}
@@ -147,8 +147,8 @@ func (s *ownedSet) copyClaimed(chunk *vector.Chunk, buffer vector.Block, owners 
 
 // readWithFile loads a collection's vectors with the help of its file. The error is errFileUseless if the file is
 // missing or doesn't help.
-func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, err error) {
-	s, err := readSpillFile(c.spillPath(coll))
+func (c *Cache) readWithFile(v View, load *load) (all *ownedSet, err error) {
+	s, err := readSpillFile(c.spillPath(load.coll))
 	if err != nil {
 		return nil, errFileUseless // there is no file yet, or it can't be read
 	}
@@ -157,7 +157,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	if !startedOver { // borrowers queue up only for the first offer
 		c.awaitBorrowers(load.lender)
 	}
-	missing, err := s.match(c, v, coll)
+	missing, err := s.match(c, v, load.coll)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	all = s.ownedSet
 	// Without compaction, reloadIfNeeded would find the set wasteful, and load it from the same file again.
 	if wasteful(s.Len()-claimed, s.Len()) {
-		if all, err = s.compact(c, coll, load); err != nil {
+		if all, err = s.compact(c, load); err != nil {
 			return nil, err
 		}
 	}
@@ -177,12 +177,12 @@ func (c *Cache) readWithFile(v View, coll uint32, load *load) (all *ownedSet, er
 	// The missing vectors are read in batches, so that a set that doesn't fit can spill each before the next.
 	batch := max(writeBytes/int(vector.BytesPerVector(s.dimension))/minWriteRows, 1) * minWriteRows
 	for some := range slices.Chunk(missing, batch) {
-		parts, err := readMissing(c.ctx, v, coll, some)
+		parts, err := readMissing(c.ctx, v, load.coll, some)
 		if err == nil {
 			all, err = joined(append([]*ownedSet{all}, parts...))
 		}
 		if err == nil {
-			err = c.spill(all, coll, load)
+			err = c.spill(all, load)
 		}
 		if err != nil {
 			return nil, err

@@ -35,8 +35,7 @@ func TestOnlyTheLargestBorrowersScanWhileTheFileIsIndexed(t *testing.T) {
 			asked := make(chan struct{})
 			db.db = digestsDB{db, asked}
 			c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
-			whole := newLoad(0, true)
-			db.loads[setKey{coll: c.ID, all: true}] = whole
+			whole := db.heldLoad(c.ID, loading, true)
 
 			_, _, _ = db.find(requestOf(c, 0, vectors))
 			if synctest.Wait(); isClosed(asked) != early {
@@ -55,24 +54,23 @@ func TestTheCollectionsCheckWaitsOnlyForQueuedBorrowersAndNotForEver(t *testing.
 			c := db.embed("c", 2*minWriteRows, 2, 8)
 			db.writeAll()
 			db.restart()
-			whole := newLoad(0, false)
+			whole := db.heldLoad(c.ID, loading, false)
 			borrow := func(bytes int) *load {
 				db.mu.Lock()
 				defer db.mu.Unlock()
-				borrower := newLoad(int64(bytes), false)
-				borrower.borrowsFrom = whole.lender
-				db.loads[setKey{coll: c.ID, owner: owner(bytes)}] = borrower
+				borrower, _ := db.addLoad(setKey{coll: c.ID, owner: owner(bytes)}, ownerBorrowing, int64(bytes), false)
+				borrower.loan.from = whole.lender
 				return borrower
 			}
 			for i := range runtime.GOMAXPROCS(0) - 1 {
 				borrow(100 + i) // these large loads never end, and are too few to keep all CPUs busy
 			}
 			queued := borrow(0)
-			time.AfterFunc(borrowing, func() { close(queued.done) })
+			time.AfterFunc(borrowing, func() { queued.endWait(ErrStale) })
 			time.AfterFunc(time.Millisecond, func() { borrow(1) }) // this load never ends
 
 			began := time.Now() // the clock of synctest moves only while all goroutines wait
-			_, err := db.readWithFile(db.state.Load(), c.ID, whole)
+			_, err := db.readWithFile(db.state.Load(), whole)
 			must(t, err)
 			if waited := time.Since(began); waited != want {
 				t.Errorf("with a borrower that takes %v, the check waits %v, want %v", borrowing, waited, want)

@@ -27,6 +27,14 @@ type lender struct {
 	storedReads int64
 }
 
+// loan is what the load of an owner needs to borrow a file. It is zero if the load reads the database.
+type loan struct {
+	from      *lender
+	dimension int
+	// scansEarly lets the load read its owner's digests while the file is being indexed.
+	scansEarly bool
+}
+
 func newLender() *lender { return &lender{offered: make(chan struct{})} }
 
 // offer sets or replaces the file that owners may borrow. nil means that there is none.
@@ -75,7 +83,7 @@ func (c *Cache) awaitBorrowers(from *lender) {
 	var borrowers []*load
 	c.mu.Lock()
 	for _, load := range c.loads {
-		if load.borrowsFrom == from {
+		if load.loan.from == from {
 			borrowers = append(borrowers, load)
 		}
 	}
@@ -88,55 +96,50 @@ func (c *Cache) awaitBorrowers(from *lender) {
 	ctx, cancel := context.WithTimeout(c.ctx, maxBorrowerWait)
 	defer cancel()
 	for _, load := range borrowers {
-		select {
-		case <-load.done:
-		case <-ctx.Done():
-		}
+		_ = load.await(ctx) // the borrower's own searches get its error
 	}
 }
 
-// borrowOwner loads one owner's vectors from the file of load.borrowsFrom. The error is errFileUseless if the caller
+// borrowOwner loads one owner's vectors from the file of load.loan.from. The error is errFileUseless if the caller
 // should read the stored vectors instead. The memory for those is then reserved.
-func (c *Cache) borrowOwner(ctx context.Context, v View, key setKey, load *load) (*ownedSet, error) {
+func (c *Cache) borrowOwner(ctx context.Context, v View, load *load) (*ownedSet, error) {
 	// All borrowers need the file's index, and one goroutine builds it. A crowd of scans would leave that goroutine
 	// little CPU time, so only the longest scans run beside it.
-	if !load.scansEarly {
-		if err := load.borrowsFrom.awaitOffer(ctx); err != nil {
+	if !load.loan.scansEarly {
+		if err := load.loan.from.awaitOffer(ctx); err != nil {
 			return nil, err
 		}
 	}
-	stored, err := ownerDigests(ctx, v, key)
+	stored, err := ownerDigests(ctx, v, load.setKey)
 	if err != nil {
 		return nil, err
 	}
-	if err := load.borrowsFrom.awaitOffer(ctx); err != nil {
+	if err := load.loan.from.awaitOffer(ctx); err != nil {
 		return nil, err
 	}
 	var rows []vector.Row
 	var missing []Key
-	index := load.borrowsFrom.intactFile()
+	index := load.loan.from.intactFile()
 	if index != nil {
-		rows, missing = index.findAll(key.owner, stored)
+		rows, missing = index.findAll(load.owner, stored)
 	}
 	if len(missing) >= len(rows) { // point reads of the missing vectors would be slower than a scan
 		rows = nil
 	}
 	if !c.reserveForOwner(load, int64(len(rows)), int64(len(stored)-len(rows))) {
-		load.markSlow() // the waiting searches read the stored vectors
-		load.cancel()
-		return nil, ctx.Err()
+		return nil, errAbandoned
 	}
 	if rows == nil {
 		return nil, errFileUseless
 	}
 
-	resident, err := readMissing(ctx, v, key.coll, missing)
+	resident, err := readMissing(ctx, v, load.coll, missing)
 	if err != nil {
 		return nil, err
 	}
 	c.fromFile.Add(uint64(len(rows)))
 	c.fromDatabase.Add(uint64(len(missing)))
-	return joined(append([]*ownedSet{borrowedSet(index, key.owner, rows)}, resident...))
+	return joined(append([]*ownedSet{borrowedSet(index, load.owner, rows)}, resident...))
 }
 
 // storedDigest identifies a stored vector by its snippet number and its XXH64.
@@ -185,18 +188,20 @@ func borrowedSet(index *fileIndex, owner snippet.Owner, rows []vector.Row) *owne
 }
 
 // reserveForOwner corrects the memory that an owner's load has reserved, once the load knows how many rows it can
-// borrow and how many must be resident. It returns false if there is no room, or if the load is abandoned.
+// borrow and how many must be resident. If there is no room, it abandons the load and returns false.
 func (c *Cache) reserveForOwner(load *load, borrowed, resident int64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	bytes := borrowed*vector.BytesPerBorrowedVector + resident*vector.BytesPerVector(load.dimension) + bytesPerOwner
+	bytes := borrowed*vector.BytesPerBorrowedVector + resident*vector.BytesPerVector(load.loan.dimension) +
+		bytesPerOwner
 	more := bytes - load.bytes
-	if load.abandoned || more > 0 && !c.admitResident(more) {
+	if load.isAbandoned() || more > 0 && !c.admitResident(more) {
+		load.endWait(errDontWait)
+		c.abandon(load)
 		return false
 	}
 	c.addUsed(more)
 	load.bytes = bytes
-	load.parallel = bytes >= splitBytes
 	return true
 }
 
@@ -204,13 +209,13 @@ func (c *Cache) reserveForOwner(load *load, borrowed, resident int64) bool {
 // collection's load ends in any way. Otherwise they could keep a purged or replaced file on the disk for ever.
 func (c *Cache) endLoans(coll uint32) {
 	for key, set := range c.sets {
-		if key.coll == coll && set.borrowed != nil {
+		if key.coll == coll && set.state == ownerBorrowed {
 			c.remove(set)
 		}
 	}
 	for key, load := range c.loads {
-		if key.coll == coll && load.borrowsFrom != nil {
-			c.cancelLoad(load)
+		if key.coll == coll && load.state == ownerBorrowing {
+			c.abandon(load)
 		}
 	}
 }

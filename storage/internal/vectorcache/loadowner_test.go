@@ -32,9 +32,7 @@ func withLargeOwner(t *testing.T) (*memoryDB, *snippet.Collection) {
 func (db *memoryDB) holdWholeLoad(c *snippet.Collection) {
 	contents, err := readSpillFile(db.spillPath(c.ID))
 	must(db.tb, err)
-	whole := newLoad(0, true)
-	whole.lender.offer(contents.index)
-	db.loads[setKey{coll: c.ID, all: true}] = whole
+	db.heldLoad(c.ID, loading, true).lender.offer(contents.index)
 }
 
 func TestOnlyLargeOwnersBorrowTheSpillFile(t *testing.T) {
@@ -88,12 +86,13 @@ func TestABorrowerWithoutAFileReadsTheDatabaseIfThereIsRoom(t *testing.T) {
 	for limit, want := range map[int64]uint64{1 << 30: largeOwnerVectors, largeOwnerVectors * 100: 0} {
 		db.restart()
 		db.setLimit(limit)
-		whole := newLoad(0, true)
-		db.loads[setKey{coll: c.ID, all: true}] = whole
+		whole := db.heldLoad(c.ID, loading, true)
 		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
 		whole.lender.offer(nil)
-		<-loads[0].done
-		must(t, loads[0].err)
+		if err := loads[0].await(t.Context()); errors.Is(err, errDontWait) == (want > 0) {
+			t.Errorf("with a limit of %d bytes, the wait ends with %v", limit, err)
+		}
+		db.background.Wait()
 		if s := db.Stats(); s.FromDatabase != want || (s.Bytes > 0) != (want > 0) || db.check(c, owner(0)) != (want > 0) {
 			t.Errorf("with a limit of %d bytes: %+v", limit, s)
 		}
@@ -106,13 +105,15 @@ func TestNoSetKeepsAPurgedFileOpen(t *testing.T) {
 	db.restart()
 	held, resume := db.holdFileWrites()
 	db.mu.Lock()
-	whole := db.startLoad(setKey{coll: c.ID, all: true}, 0, true)
+	whole := db.startLoad(setKey{coll: c.ID, all: true}, loading, 0, true)
 	db.mu.Unlock()
 	<-held
 	if !db.check(c, owner(0)) || db.sets[setKey{coll: c.ID, owner: owner(0)}].borrowed == nil {
 		t.Fatal("the owner hasn't borrowed the file")
 	}
-	whole.purged = true // Purge itself would wait for the lock of the held write
+	db.mu.Lock()
+	db.abandon(whole) // Purge itself would wait for the lock of the held write
+	db.mu.Unlock()
 	resume()
 	if db.awaitLoads(c); db.Stats().Bytes > 0 {
 		t.Errorf("a set is left: %+v", db.Stats())
@@ -137,13 +138,13 @@ func TestALargeOwnerDoesNotWaitForItsCollectionsTurnAfterAStart(t *testing.T) {
 func TestOwnersBorrowOnceTheyHaveReadMuchOfTheDatabaseTogether(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
-	db.loads[setKey{coll: c.ID, all: true}] = newLoad(0, true)
+	db.heldLoad(c.ID, loading, true)
 	for i, step := range []struct {
 		vectors int64
 		borrows bool
 	}{{800_000, true}, {30_000, false}, {30_000, false}, {30_000, true}, {1000, false}} {
 		_, loads, _ := db.find(requestOf(c, i, step.vectors))
-		if borrows := loads[0].borrowsFrom != nil; borrows != step.borrows {
+		if borrows := loads[0].loan.from != nil; borrows != step.borrows {
 			t.Errorf("owner %d with %d vectors borrows: %v", i, step.vectors, borrows)
 		}
 	}
@@ -156,8 +157,7 @@ func TestALargeOwnerWaitsForTheCollectionOnlyIfItsOwnSetDoesNotFit(t *testing.T)
 		if !fits {
 			db.setLimit(largeOwnerVectors * vector.BytesPerBorrowedVector / 2)
 		}
-		whole := newLoad(0, true)
-		db.loads[setKey{coll: c.ID, all: true}] = whole
+		whole := db.heldLoad(c.ID, loading, true)
 		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
 		if len(loads) != 1 || (loads[0] == whole) == fits {
 			t.Errorf("fits: %v; the search waits for %v, and the collection's load is %p", fits, loads, whole)
@@ -200,23 +200,22 @@ func TestInterleavedOwnersShareTheFileInAQuarterOfTheirMemory(t *testing.T) {
 func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
 	db, c := withLargeOwner(t)
 	all := setKey{coll: c.ID, all: true}
-	whole := newLoad(0, false)
-	read, at, err := db.read(t.Context(), all, whole)
+	whole := db.heldLoad(c.ID, loading, false)
+	read, at, err := db.read(t.Context(), whole)
 	must(t, err)
 
 	db.mu.Lock() // holds up the owner's load
-	late := db.startLoad(setKey{coll: c.ID, owner: owner(0)}, 1<<20, false)
-	late.borrowsFrom = whole.lender
-	before := db.fromFile.Load()
-	db.install(all, whole, read, at)
+	late := db.startLoad(setKey{coll: c.ID, owner: owner(0)}, ownerReading, 1<<20, false)
+	before := db.fromDatabase.Load()
+	db.endLoad(whole, read, at, nil)
 	reserved := db.used - db.sets[all].bytes
 	db.mu.Unlock()
-	<-late.done
+	err = late.await(t.Context())
 
 	db.mu.Lock()
 	defer db.mu.Unlock()
-	if copied := db.fromFile.Load() - before; copied > 0 || reserved > 0 || late.err != nil || len(db.sets) != 1 {
-		t.Errorf("%d rows copied, %d bytes reserved, %d sets, error %v", copied, reserved, len(db.sets), late.err)
+	if copied := db.fromDatabase.Load() - before; copied > 0 || reserved > 0 || err != nil || len(db.sets) != 1 {
+		t.Errorf("%d rows copied, %d bytes reserved, %d sets, error %v", copied, reserved, len(db.sets), err)
 	}
 }
 
@@ -224,10 +223,12 @@ func TestEachOwnersLoadReservesItsOwnMemory(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
 	sizes := []int64{400_000, 300_000}
+	db.commits.Lock() // the loads can't end
+	defer db.commits.Unlock()
 	_, loads, _ := db.find(requestOf(c, 0, sizes...))
 	for i, vectors := range sizes {
-		if got := loads[i].bytes / vector.BytesPerVector(384); got != vectors || !loads[i].parallel {
-			t.Errorf("the load of %d vectors has memory for %d; parallel: %v", vectors, got, loads[i].parallel)
+		if got := loads[i].bytes / vector.BytesPerVector(384); got != vectors {
+			t.Errorf("the load of %d vectors has memory for %d", vectors, got)
 		}
 	}
 }

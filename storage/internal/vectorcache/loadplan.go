@@ -55,7 +55,7 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 	if whole == nil && mayWarm && r.slowToRead(r.Vectors) {
 		whole = c.startWarming(r.Collection)
 	}
-	if whole == nil || whole.abandoned {
+	if whole == nil || whole.state == abandoned {
 		return c.startMissing(missing, r, nil)
 	}
 	// The whole collection is on its way. Owners still get their own sets if that is quicker and there is room.
@@ -74,8 +74,8 @@ func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
 // quickerThanDatabase reports whether the load of a whole collection will probably end before the request's vectors
 // could be read from the database.
 func (l *load) quickerThanDatabase(r Request) bool {
-	hasFile := l.lender.mayLend() || l.replacedBytes > 0 // a rewrite has a file even if it doesn't lend it
-	if !hasFile || isClosed(l.slow) {
+	hasFile := l.lender.mayLend() || l.state == switched // a rewrite has a file even if it doesn't lend it
+	if !hasFile || l.state == writing {
 		return false
 	}
 	return r.slowToRead(r.Vectors) && uint64(r.Vectors)*storedReadCost >= r.Collection.Embedded
@@ -103,9 +103,11 @@ func (c *Cache) startMissing(missing []missingSet, r Request, from *lender) (loa
 			owners++
 		}
 	}
+	first := ownerReading
 	bytesPerVector := vector.BytesPerVector(r.Collection.Dimension)
 	borrow := from != nil && from.worthBorrowing(vectors, r)
 	if borrow {
+		first = ownerBorrowing
 		bytesPerVector = vector.BytesPerBorrowedVector
 	}
 	// A search needs all of its sets, so no load starts unless there is room for all.
@@ -118,11 +120,10 @@ func (c *Cache) startMissing(missing []missingSet, r Request, from *lender) (loa
 	for _, m := range missing {
 		load := c.loads[m.key]
 		if load == nil {
-			load = c.startLoad(m.key, m.vectors*bytesPerVector+bytesPerOwner, false)
+			load = c.startLoad(m.key, first, m.vectors*bytesPerVector+bytesPerOwner, false)
 			if borrow {
-				load.borrowsFrom = from
-				load.dimension = r.Collection.Dimension
-				load.scansEarly = uint64(m.vectors)*earlyScanShare >= r.Collection.Embedded
+				isLarge := uint64(m.vectors)*earlyScanShare >= r.Collection.Embedded
+				load.loan = loan{from: from, dimension: r.Collection.Dimension, scansEarly: isLarge}
 			}
 		}
 		loads = append(loads, load)

@@ -21,9 +21,9 @@ const (
 )
 
 // copyByOwner writes the cached set to a new file. Each round writes one owner after the other.
-func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) (err error) {
+func (c *Cache) copyByOwner(load *load, r *rewritten) (err error) {
 	c.mu.Lock()
-	old := c.sets[key]
+	old := c.sets[load.setKey]
 	if old == nil {
 		c.mu.Unlock()
 		return errEvicted
@@ -31,14 +31,14 @@ func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) (err error) {
 	r.dimension = old.dimension
 	r.rows = old.vectors()
 	c.mu.Unlock()
-	if err := c.mayCopy(key, load, r); err != nil {
+	if err := c.mayCopy(load, r); err != nil {
 		return err
 	}
-	if err := r.file.create(c.rewritePath(key.coll), r.dimension); err != nil {
+	if err := r.file.create(c.rewritePath(load.coll), r.dimension); err != nil {
 		return err
 	}
 
-	copier := vector.NewCopier(r.dimension, c.chunkWriter(key, load, r))
+	copier := vector.NewCopier(r.dimension, c.chunkWriter(load, r))
 	isLast := false
 	for round := 1; !isLast; round++ {
 		c.mu.Lock()
@@ -50,7 +50,9 @@ func (c *Cache) copyByOwner(key setKey, load *load, r *rewritten) (err error) {
 		r.rows = copier.Len() + rows  // an upper bound for mayCopy
 		load.missed = missedChanges{} // the view has all commits so far
 		isLast = round > 1 && rows <= lastRoundRows || round == maxCopyRounds
-		load.indexFrozen = isLast
+		if isLast {
+			c.enter(load.cachedSet, lastCopy)
+		}
 		c.mu.Unlock()
 
 		// The owners keep their order, so the next rewrite reads most of this file sequentially.
@@ -79,10 +81,10 @@ func (s *ownedSet) ownersWithRowsFrom(row vector.Row) (owners []ownerRows) {
 }
 
 // chunkWriter returns a function that appends a chunk to the new file, at a limited rate.
-func (c *Cache) chunkWriter(key setKey, load *load, r *rewritten) func(*vector.Chunk) error {
+func (c *Cache) chunkWriter(load *load, r *rewritten) func(*vector.Chunk) error {
 	lastWrite := time.Now()
 	return func(chunk *vector.Chunk) (err error) {
-		if err := c.mayCopy(key, load, r); err != nil {
+		if err := c.mayCopy(load, r); err != nil {
 			return err
 		}
 		r.addRuns(chunk)
@@ -109,7 +111,7 @@ func (c *Cache) moveIndex(old *cachedSet, load *load, copier *vector.Copier) (*v
 
 	c.mu.Lock()
 	index := old.movableIndex()
-	load.inherited = indexState{
+	load.indexState = indexState{
 		indexWanted:   old.indexWanted,
 		trainedAfter:  old.trainedAfter,
 		indexStored:   old.indexStored,
@@ -128,7 +130,7 @@ func (s *cachedSet) movableIndex() *vector.Index {
 		return s.index
 	}
 	// Lists keep the entries of deleted vectors, and only encoding them again removes these.
-	if s.superseded || wasteful(s.index.Encoded()-s.vectors(), s.index.Encoded()) {
+	if s.state == superseded || wasteful(s.index.Encoded()-s.vectors(), s.index.Encoded()) {
 		return nil
 	}
 	return s.index
@@ -154,7 +156,7 @@ func (r *rewritten) addRuns(chunk *vector.Chunk) {
 // mayCopy returns nil if a rewrite may continue, and otherwise the reason why it must stop. The disk must have room for
 // the rest of the new file. Enough spare space must also remain that diskHasRoom doesn't delete the spill files, either
 // before or after switchFiles.
-func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
+func (c *Cache) mayCopy(load *load, r *rewritten) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
 	spare, err := c.opts.SpareBytes()
@@ -163,11 +165,11 @@ func (c *Cache) mayCopy(key setKey, load *load, r *rewritten) error {
 	}
 	size := int64(r.rows) * vector.FileBytesPerVector(r.dimension)
 	left := size - r.file.end
-	growth := max(size-c.files[c.spillPath(key.coll)], 0) // after a purge, c.files lacks the old file
+	growth := max(size-c.files[c.spillPath(load.coll)], 0) // after a purge, c.files lacks the old file
 	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+growth+writeBytes {
 		return errNoRoom
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.stillWanted(key, load)
+	return c.stillWanted(load)
 }

@@ -35,10 +35,9 @@ func TestAPurgeKeepsDeletedVectorsOutOfTheFiles(t *testing.T) {
 func TestALoadFromBeforeAPurgeWritesNoFile(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 4*minWriteRows, 3, 64)
-	key, load := setKey{coll: c.ID, all: true}, newLoad(0, true)
-	db.loads[key] = load
+	load := db.heldLoad(c.ID, loading, true)
 	must(t, db.Purge())
-	if _, _, err := db.read(t.Context(), key, load); !errors.Is(err, errPurged) || len(spillPaths(db.dir)) > 0 {
+	if _, _, err := db.readView(t.Context(), load); !errors.Is(err, errAbandoned) || len(spillPaths(db.dir)) > 0 {
 		t.Errorf("the load ended with %v, and the files are %v", err, spillPaths(db.dir))
 	}
 }

@@ -32,7 +32,7 @@ const (
 	rewriteRetry = 10 * time.Minute
 )
 
-var errEvicted = errors.New("vectorcache: the vectors were evicted or deleted meanwhile")
+var errEvicted = errors.New("vectorcache: the vectors were evicted meanwhile")
 
 // rewritePath returns the temporary path of the file that a rewrite writes. The name matches the pattern of spillPaths,
 // so code that removes all spill files removes this file too.
@@ -47,7 +47,7 @@ func (s *cachedSet) needsSorting(rowsPerSpan int) bool {
 	if building := s.stopIndexing != nil && s.extending == nil; building {
 		return false
 	}
-	if s.SpilledChunks() == 0 || s.pagingIn != nil {
+	if s.SpilledChunks() == 0 || s.state == pagingIn {
 		return false
 	}
 	return s.extraSpansIn(s.SpilledChunks()) >= max(s.Len()/rowsPerSpan, minExtraSpans)
@@ -75,13 +75,13 @@ func (c *Cache) rewriteScattered() {
 
 // startRewrite starts to rewrite the file of a set with spilled rows, or returns false. The caller holds c.mu.
 func (c *Cache) startRewrite(set *cachedSet) bool {
-	if c.sets[set.setKey] != set || c.loads[set.setKey] != nil || c.ctx.Err() != nil {
+	if !set.inCache() || c.loads[set.setKey] != nil || c.ctx.Err() != nil {
 		return false
 	}
 	if set.SpilledChunks() == 0 || c.now().Before(set.retryRewriteAt) {
 		return false
 	}
-	c.startLoad(set.setKey, 0, true).copying = true
+	c.startLoad(set.setKey, copying, 0, true)
 	return true
 }
 
@@ -105,15 +105,15 @@ type rewritten struct {
 }
 
 // rewrite runs the three steps of a rewrite. It returns the new set, and the log index whose state that set reflects.
-func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
+func (c *Cache) rewrite(load *load) (*ownedSet, uint64, error) {
 	began := time.Now()
 	var r rewritten
-	err := c.copyByOwner(key, load, &r)
+	err := c.copyByOwner(load, &r)
 	if err == nil {
-		err = c.switchFiles(key, load, &r)
+		err = c.switchFiles(load, &r)
 	}
 	if err != nil {
-		c.giveUpRewrite(key, &r, err)
+		c.giveUpRewrite(load.setKey, &r, err)
 		return nil, 0, err
 	}
 	c.opts.Log.Info("sorted the vectors on disk by owner", "vectors", r.rows-len(r.deleted), "bytes", r.file.end,
@@ -122,43 +122,42 @@ func (c *Cache) rewrite(key setKey, load *load) (*ownedSet, uint64, error) {
 	if err != nil {
 		return nil, 0, errStartOver
 	}
-	load.inherited.index = r.index
+	load.index = r.index
 	return set, r.at, nil
 }
 
-// stillWanted returns nil if a rewrite is still useful, and otherwise the reason why it isn't. The caller holds
-// c.fileMu and c.mu.
-func (c *Cache) stillWanted(key setKey, load *load) error {
+// stillWanted returns nil if a rewrite is still useful, and otherwise the reason why it isn't. The caller holds c.mu.
+func (c *Cache) stillWanted(load *load) error {
 	switch {
-	case load.purged:
-		return errPurged
-	case c.sets[key] == nil: // the rewrite would keep the set's memory from being freed
+	case load.state == abandoned:
+		return errAbandoned
+	case c.sets[load.setKey] == nil: // the rewrite would keep the set's memory from being freed
 		return errEvicted
 	}
 	return nil
 }
 
 // switchFiles makes the new file the collection's spill file. Searches can still read the old file, which stays open.
-func (c *Cache) switchFiles(key setKey, load *load, r *rewritten) error {
+func (c *Cache) switchFiles(load *load, r *rewritten) error {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.stillWanted(key, load); err != nil {
+	if err := c.stillWanted(load); err != nil {
 		return err
 	}
 	// Remove the old file first. If a rename replaces a file, ext4 first flushes the whole new file to the disk.
-	path := c.spillPath(key.coll)
+	path := c.spillPath(load.coll)
 	if err := c.removeFile(path); err != nil {
 		return err
 	}
-	if err := os.Rename(c.rewritePath(key.coll), path); err != nil {
+	if err := os.Rename(c.rewritePath(load.coll), path); err != nil {
 		return err
 	}
 	c.files[path] = r.file.end
-	old := c.sets[key]
-	old.superseded = true
-	load.copying = false
+	old := c.sets[load.setKey]
+	c.enter(old, superseded)
+	c.enter(load.cachedSet, switched)
 	load.replacedBytes = old.file.end
 	load.searched = old.searched
 	load.bytes = int64(r.rows)*vector.BytesPerSpilledVector + int64(min(len(r.runs), len(r.owners)))*bytesPerOwner
@@ -190,7 +189,7 @@ func (c *Cache) giveUpRewrite(key setKey, r *rewritten, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := c.sets[key]; old != nil && !errors.Is(err, errPurged) && c.ctx.Err() == nil {
+	if old := c.sets[key]; old != nil && !errors.Is(err, errAbandoned) && c.ctx.Err() == nil {
 		old.retryRewriteAt = c.now().Add(rewriteRetry)
 		c.opts.Log.Warn("can't sort the vectors on disk by owner, so searches read more", "err", err)
 	}

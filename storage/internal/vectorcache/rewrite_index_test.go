@@ -108,8 +108,8 @@ func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
 	for bytesPerVector, keepsIndex := range map[int64]bool{80: false, 300: true} {
 		db, c := newScatteredWithLists(t)
 		key := setKey{coll: c.ID, all: true}
-		whole := newLoad(0, true)
-		read, at, err := db.rewrite(key, whole)
+		whole := db.heldLoad(c.ID, copying, true)
+		read, at, err := db.rewrite(whole)
 		must(t, err)
 		db.setLimit(1 << 30)
 		db.residentShare = 1
@@ -118,8 +118,7 @@ func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
 
 		db.mu.Lock()
 		db.opts.LimitBytes = scatteredRows * bytesPerVector
-		db.used -= whole.bytes
-		db.install(key, whole, read, at)
+		db.endLoad(whole, read, at, nil)
 		if set := db.sets[key]; set == nil || (set.index != nil) != keepsIndex {
 			t.Errorf("with %d bytes for each vector, the set is %+v", bytesPerVector, set)
 		}

@@ -38,7 +38,7 @@ func (db *memoryDB) awaitLoads(c *snippet.Collection) (set *cachedSet) {
 		db.mu.Lock()
 		defer db.mu.Unlock()
 		set = db.sets[setKey{coll: c.ID, all: true}]
-		return len(db.loads) == 0 && (set == nil || set.pagingIn == nil)
+		return len(db.loads) == 0 && (set == nil || set.state != pagingIn)
 	})
 	return set
 }
@@ -131,18 +131,16 @@ func TestAnImportIsSortedBeforeItsFirstSearch(t *testing.T) {
 func TestALargeOwnerIsNotReadFromTheDatabaseWhileFilesAreSwitched(t *testing.T) {
 	for _, searchedLately := range []bool{false, true} {
 		db, c := newScattered(t, 384, 60) // the old set and the new set don't both fit
-		key := setKey{coll: c.ID, all: true}
 		if searchedLately {
 			db.awaitLoads(c).searched = db.now()
 		}
-		whole := newLoad(0, true)
-		db.loads[key] = whole
+		whole := db.heldLoad(c.ID, copying, true)
 		var r rewritten
-		must(t, db.copyByOwner(key, whole, &r))
-		must(t, db.switchFiles(key, whole, &r))
+		must(t, db.copyByOwner(whole, &r))
+		must(t, db.switchFiles(whole, &r))
 
 		_, loads, _ := db.find(requestOf(c, 0, largeOwnerVectors))
-		borrows := len(loads) == 1 && loads[0].borrowsFrom != nil
+		borrows := len(loads) == 1 && loads[0].loan.from != nil
 		waits := len(loads) == 1 && loads[0] == whole
 		if r.lend != searchedLately || borrows != r.lend || waits == borrows {
 			t.Errorf("searched lately: %v; lends: %v, borrows: %v, waits: %v", searchedLately, r.lend, borrows, waits)
@@ -242,7 +240,7 @@ func TestSteadyWritesDoNotStarveALoad(t *testing.T) {
 		db.restart()
 		held, resume := db.holdFileWrites()
 		db.mu.Lock()
-		load := db.startLoad(setKey{coll: c.ID, all: true}, 1, true)
+		load := db.startLoad(setKey{coll: c.ID, all: true}, loading, 1, true)
 		db.mu.Unlock()
 		<-held
 		db.embedMore(c, maxMissedBytes/(4*dim)+1, scatteredOwners)
@@ -287,8 +285,7 @@ func TestOldViewsAfterManyCommits(t *testing.T) {
 func TestOnlyOwnersOfALargeShareWaitForTheLoadOfTheirCollection(t *testing.T) {
 	db := newDB(t)
 	c := &snippet.Collection{ID: 1, Dimension: 384, Embedded: 10_000_000}
-	whole := newLoad(0, true)
-	db.loads[setKey{coll: c.ID, all: true}] = whole
+	whole := db.heldLoad(c.ID, loading, true)
 	waits := func(who int, vectors ...int64) bool {
 		_, loads, _ := db.find(requestOf(c, who, vectors...))
 		return slices.Contains(loads, whole)
@@ -300,7 +297,7 @@ func TestOnlyOwnersOfALargeShareWaitForTheLoadOfTheirCollection(t *testing.T) {
 	if !waits(3, 6_000_000) || !waits(20, slices.Repeat([]int64{50_000}, 100)...) {
 		t.Error("most of the collection is loaded twice")
 	}
-	whole.markSlow()
+	db.markSlow(whole)
 	if waits(4, 6_000_000) {
 		t.Error("an owner waits while the spill file is written")
 	}
@@ -497,8 +494,8 @@ func TestAStartDoesNotWaitForARewrite(t *testing.T) {
 func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 10, 1, 384)
-	whole := newLoad(0, false)
-	_, _, err := db.read(t.Context(), setKey{coll: c.ID, all: true}, whole)
+	whole := db.heldLoad(c.ID, loading, false)
+	_, _, err := db.read(t.Context(), whole)
 	must(t, err)
 	c.Embedded = 10_000_000
 	if whole.quickerThanDatabase(Request{Collection: c, Vectors: 800_000}) {
@@ -535,10 +532,10 @@ func TestTheNewFileIsLentIfTheOldSetOnlyJustFits(t *testing.T) {
 	db.snapshot(c)
 	old := db.awaitLoads(c)
 	db.setLimit(old.bytes + scatteredRows*(vector.BytesPerSpilledVector+1))
-	whole := newLoad(0, true)
-	_, _, err := db.rewrite(old.setKey, whole)
+	whole := db.heldLoad(c.ID, copying, true)
+	_, _, err := db.rewrite(whole)
 	must(t, err)
-	if kept := db.awaitLoads(c) == old; !kept || whole.lender.intactFile() == nil {
+	if kept := old.inCache(); !kept || whole.lender.intactFile() == nil {
 		t.Errorf("the old set is kept: %v; the file is lent: %v", kept, whole.lender.mayLend())
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 
@@ -105,16 +104,14 @@ func (c *Cache) writeSome() error {
 	var list []unwritten
 	c.mu.Lock()
 	dropped := c.dropped
-	c.dropped = slices.DeleteFunc(slices.Clone(dropped), func(coll uint32) bool {
-		return c.loads[setKey{coll: coll, all: true}] == nil // a running load may write the file again
-	})
+	c.dropped = nil
 	for key, set := range c.sets {
 		if !room || !key.all {
 			continue
 		}
 		// Don't append while a load is running, because the load uses the file. The exception is the first step of a
 		// rewrite, which writes to a different file.
-		if load := c.loads[key]; set.superseded || load != nil && !load.copying {
+		if load := c.loads[key]; set.state == superseded || load != nil && !load.isCopying() {
 			continue
 		}
 		chunks := set.Unwritten()
@@ -173,7 +170,7 @@ var errNoRoom = errors.New("vectorcache: no room on the disk for vectors that do
 
 // spill moves the full chunks of a set to its file if the load has no memory for them, at the pace of
 // writeFiles. No search may use the set yet.
-func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
+func (c *Cache) spill(set *ownedSet, load *load) error {
 	for chunks := set.Unwritten(); load.spilled && len(chunks) > 0; chunks = set.Unwritten() {
 		left := int64(writeBytes)
 		var written int
@@ -182,11 +179,13 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 		if err == nil && !room {
 			err = errNoRoom
 		}
-		if load.purged {
-			err = errPurged
+		c.mu.Lock()
+		if load.state == abandoned { // its vectors may have been purged
+			err = errAbandoned
 		}
+		c.mu.Unlock()
 		if err == nil {
-			written, err = c.append(&set.file, coll, set.dimension, chunks, &left)
+			written, err = c.append(&set.file, load.coll, set.dimension, chunks, &left)
 		}
 		c.fileMu.Unlock()
 		if err != nil {
@@ -196,7 +195,7 @@ func (c *Cache) spill(set *ownedSet, coll uint32, load *load) error {
 		set.Spill(math.MaxInt64)
 		load.writtenBytes += writeBytes - left
 		if load.writtenBytes >= writeBytes {
-			load.markSlow()
+			c.markSlow(load)
 		}
 		if err := c.pause(writeTime(writeBytes - left)); err != nil {
 			return err

@@ -2,6 +2,7 @@ package vectorcache
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"os"
 	"path/filepath"
@@ -142,7 +143,7 @@ func TestVectorsThatDoNotFitAreSearchedInTheFile(t *testing.T) {
 		db.mu.Lock()
 		defer db.mu.Unlock()
 		set := db.sets[setKey{coll: a.ID, all: true}]
-		return set != nil && set.pagingIn == nil && set.SpilledBytes() > 0
+		return set != nil && set.state != pagingIn && set.SpilledBytes() > 0
 	})
 	check("from the new file")
 }
@@ -217,16 +218,16 @@ func TestSpillFilesGiveWayOnAFullDisk(t *testing.T) {
 func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", minWriteRows, 3, 64)
-	key := setKey{coll: c.ID, all: true}
-	load := newLoad(0, false)
-	db.loads[key] = load
-	read, at, err := db.read(t.Context(), key, load)
+	view := db.state.Load()
+	load := db.heldLoad(c.ID, loading, true)
+	read, at, err := db.read(t.Context(), load)
 	must(t, err)
 	db.commit(c, nil, c.ID)
 	must(t, db.writeSome())
-	must(t, os.WriteFile(db.spillPath(c.ID), nil, 0o600)) // as the load may do
-	delete(db.loads, key)
-	db.install(key, load, read, at)
+	if _, err := db.readDatabase(t.Context(), view, load); !errors.Is(err, errAbandoned) {
+		t.Errorf("the load goes on writing its file, and ends with %v", err)
+	}
+	db.endLoad(load, read, at, nil)
 	if len(db.sets) > 0 {
 		t.Error("they are in memory")
 	}
@@ -263,10 +264,14 @@ func TestALoadWithoutRoomForAFileFailsNoSearch(t *testing.T) {
 	c := db.embed("c", 2*minWriteRows, 3, 64)
 	db.opts.SpareBytes = func() (int64, error) { return 0, nil }
 	db.mu.Lock()
-	load := db.startLoad(setKey{coll: c.ID, all: true}, 1, true)
+	load := db.startLoad(setKey{coll: c.ID, all: true}, loading, 1, true)
 	db.mu.Unlock()
-	<-load.done
-	must(t, load.err)
+	if err := load.await(t.Context()); !errors.Is(err, errDontWait) {
+		t.Errorf("the wait ends with %v", err)
+	}
+	if db.awaitLoads(c); len(spillPaths(db.dir)) > 0 {
+		t.Error("the load has written a file")
+	}
 }
 
 func TestRowsStayInTheFileWhileMemoryIsShort(t *testing.T) {

@@ -52,8 +52,8 @@ func (c *Cache) throttleFor(r Request, scopes []vector.Scope) *Throttle {
 	}
 	for key, load := range c.loads {
 		// No search waits for a load whose old set still serves.
-		if key.all && c.sets[key] == nil && load.urgent.Err() == nil {
-			return &Throttle{queue: c.scansDuringLoads, until: load.urgent}
+		if key.all && c.sets[key] == nil && load.awaited.Err() == nil {
+			return &Throttle{queue: c.scansDuringLoads, until: load.awaited}
 		}
 	}
 	return nil

@@ -29,16 +29,15 @@ func TestOnlyLargeScansAreThrottledAndOnlyForLoadsThatSearchesNeed(t *testing.T)
 	}
 	large := requestOf(c, 0, vector.ParallelRows)
 	expect("a scan without a load", large, false)
-	db.loads[setKey{coll: c.ID, all: true}] = newLoad(0, true)
+	db.heldLoad(c.ID, loading, true)
 	expect("a scan during a reload", large, false)
 
-	other := newLoad(0, true)
-	db.loads[setKey{coll: c.ID + 1, all: true}] = other
+	other := db.heldLoad(c.ID+1, loading, true)
 	expect("a scan during another collection's load", large, true)
 	expect("a small scan", requestOf(c, 0, vector.ParallelRows-1), false)
 	expect("an approximate search", Request{Collection: c, Vectors: large.Vectors, Approximate: true}, false)
 	expect("a retried search", Request{Collection: c, Vectors: large.Vectors, Retried: true}, false)
-	other.markSlow()
+	db.markSlow(other)
 	expect("a scan during a slow load", large, false)
 }
 

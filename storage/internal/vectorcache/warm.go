@@ -37,9 +37,9 @@ func (c *Cache) startWarming(coll *snippet.Collection) *load {
 	case c.cachedOrLoading(key) || c.ctx.Err() != nil:
 		return c.loads[key]
 	case c.used+bytes <= c.loadLimit() && c.mayBeResident(bytes):
-		return c.startLoad(key, bytes, false)
+		return c.startLoad(key, loading, bytes, false)
 	case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
-		return c.startLoad(key, bytesIfSpilled(coll, bytes), true)
+		return c.startLoad(key, loading, bytesIfSpilled(coll, bytes), true)
 	}
 	return nil
 }
@@ -49,19 +49,18 @@ func (c *Cache) warmOne(coll *snippet.Collection) {
 	key := setKey{coll: coll.VectorSpace(), all: true}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	load := c.startWarming(coll)
-	for load != nil && !load.copying { // during a rewrite, the old set serves
-		c.mu.Unlock()
-		<-load.done // a search that needs the vectors reports the error
-		c.mu.Lock()
-		if set := c.sets[key]; set != nil && set.pagingIn != nil {
-			pagingIn := set.pagingIn
-			c.mu.Unlock()
-			<-pagingIn
-			c.mu.Lock()
-		}
-		load = c.loads[key] // there is another load if the spill file is damaged
+	if c.startWarming(coll) == nil {
+		return
 	}
+	for c.arriving(key) { // after a failure, a search that needs the vectors reports the error
+		c.stateChanged.Wait()
+	}
+}
+
+// arriving reports whether a set is being loaded or paged in. The copy of a rewrite doesn't count: the old set serves.
+func (c *Cache) arriving(key setKey) bool {
+	load, set := c.loads[key], c.sets[key]
+	return load != nil && !load.isCopying() || set != nil && set.state == pagingIn
 }
 
 // countWarmed records that Warm has finished with one more collection. After the last collection it starts the indexes,
