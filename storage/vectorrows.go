@@ -86,6 +86,19 @@ func (st *Store) Loading() int {
 // Unheld returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
 // collection reads them from disk. The number includes what the approximate index of such a collection lacks.
 func (st *Store) Unheld() (map[string]uint64, error) {
+	return st.byCollection((*vectorcache.Cache).NotResident)
+}
+
+// Unspilled returns the collections whose vectors aren't cached because their spill files can't be written, usually for
+// lack of disk space. The values are the sizes that these files would have.
+func (st *Store) Unspilled() (map[string]uint64, error) {
+	return st.byCollection((*vectorcache.Cache).LackDisk)
+}
+
+// byCollection asks the vector cache for a figure of each collection.
+func (st *Store) byCollection(
+	figures func(*vectorcache.Cache, []snippet.Collection) map[string]uint64,
+) (map[string]uint64, error) {
 	v, err := st.View()
 	if err != nil {
 		return nil, err
@@ -95,7 +108,7 @@ func (st *Store) Unheld() (map[string]uint64, error) {
 	if err != nil {
 		return nil, err
 	}
-	return v.db.vectors.NotResident(colls), nil
+	return figures(v.db.vectors, colls), nil
 }
 
 // MakeRoom removes the spill files of the vector cache, which only save time. They are written again when the disk has

@@ -56,17 +56,17 @@ type Cache struct {
 	// unstored has the changes that the index files lack, by collection. purges counts the calls of Purge.
 	unstored map[uint32]*unstoredChanges
 	purges   int
-	// retrySpillAt is when a load may write a spill file again, after one has failed to.
-	retrySpillAt time.Time
+	// absentees has the collections whose sets are absent, or have been.
+	absentees map[uint32]*absentee
 	// The counters of Stats.
 	loadWaits, warming                   uint64
 	diskSearches, fromFile, fromDatabase atomic.Uint64
 
 	// fileMu is held while spill files are written or removed, and is taken before mu. It guards the sizes of all files
-	// by path, and filesDisabled: a file couldn't be written, so there are none until the next start.
-	fileMu        sync.Mutex
-	files         map[string]int64
-	filesDisabled bool
+	// by path, and retryFiles, which pauses all writing after an error.
+	fileMu     sync.Mutex
+	files      map[string]int64
+	retryFiles backoff
 
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
 	databaseScan searchqueue.Queue
@@ -123,6 +123,7 @@ func New(db Database, o Options) *Cache {
 		seen:             map[uint32]bool{},
 		retired:          map[uint32]bool{},
 		unstored:         map[uint32]*unstoredChanges{},
+		absentees:        map[uint32]*absentee{},
 		files:            map[string]int64{},
 		databaseScan:     searchqueue.DatabaseScans.New(o.NewQueue),
 		scansDuringLoads: searchqueue.ScansDuringLoads.New(o.NewQueue),
@@ -176,9 +177,12 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 				c.apply(set, index, change)
 				// A search would have started this earlier. A set that only gets writes would grow to the memory
 				// limit, and its spill file beyond that.
-				if mostlyDeleted := set.Deleted() > set.Len()/2; mostlyDeleted {
+				if mostlyDeleted(set.Deleted(), set.Len()) {
 					c.reloadIfNeeded(set)
 				}
+			}
+			if key.all && c.sets[key] == nil && c.absentees[key.coll] != nil {
+				c.absentees[key.coll].count(change)
 			}
 		}
 	}
@@ -214,6 +218,7 @@ func (c *Cache) Retire(spaces []uint32) {
 // forget removes all that the cache knows of a deleted collection, except for its files.
 func (c *Cache) forget(coll uint32) {
 	c.clear(coll)
+	delete(c.absentees, coll)
 	delete(c.seen, coll)
 	delete(c.unstored, coll)
 }
@@ -267,6 +272,7 @@ func (c *Cache) apply(set *cachedSet, index uint64, change Change) {
 	switch v := change.Vector; {
 	case v == nil:
 		set.Delete(index, change.Number)
+		c.account(set) // the history of commits may have grown
 		return
 	case set.Len() == 0: // the dimension wasn't known
 		set.ownedSet = newOwnedSet(v.Dimension())
@@ -369,7 +375,13 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		snapshot.Throttle = c.throttleFor(r, snapshot.Scopes)
 		return snapshot, nil, nil
 	}
-	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
+	a := c.noteAbsent(all.coll, r.Collection.Dimension, int64(r.Collection.Embedded))
+	a.searched = c.now()
+	if whole := c.loads[all]; whole != nil {
+		whole.searched = a.searched
+	}
+	c.noteFileWork() // for bringBack
+	// Until the whole collection is back, a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
 	var missing []missingSet
 	for i, o := range r.Owners {
@@ -392,7 +404,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, ErrClosed
 	}
-	loads := c.chooseLoads(missing, r)
+	loads := c.chooseLoads(a, missing, r)
 	if loads == nil {
 		return nil, nil, nil
 	}

@@ -187,7 +187,7 @@ func TestADeletedCollectionLeavesNothingInMemory(t *testing.T) {
 	db.embedMore(c, 10, 2)
 	db.snapshot(c, owner(0)) // loads a set for this owner
 	db.commit(c, nil, c.ID)
-	if len(db.sets)+len(db.seen)+len(db.unstored) > 0 || db.used != 0 {
+	if len(db.sets)+len(db.absentees)+len(db.seen)+len(db.unstored) > 0 || db.used != 0 {
 		t.Errorf("left are %d bytes, the sets %v, seen %v and unstored %v", db.used, db.sets, db.seen, db.unstored)
 	}
 }

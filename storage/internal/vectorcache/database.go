@@ -6,6 +6,7 @@
 //	state.go     the states of a set, and the function that changes them
 //	owners.go    the rows of each owner
 //	warm.go      loading all collections after a start
+//	comeback.go  loading a collection again once there is room, and removing stale spill files
 //	loadplan.go  which loads a search waits for
 //	load.go      loading a set from the database
 //	loadfile.go  loading a set with the help of its spill file

@@ -14,9 +14,48 @@ import (
 // first. As an exception, the old set of a rewrite goes before any index once its own index has moved. The callers of
 // the unexported methods hold Cache.mu.
 
-// minResidency is how long after a search a set doesn't give way to the loads of others. Otherwise two collections that
-// don't both fit would evict each other at each search.
-const minResidency = time.Minute
+// A set isn't evicted for another for some time after a search. Otherwise two collections that don't both fit would
+// evict each other in turn.
+const (
+	// minResidency is that time for all sets.
+	minResidency = time.Minute
+	// longResidency replaces it for a collection that is large enough for a spill file, unless a search of another whole
+	// collection needs the memory. Anything else gains too little to pay for loading such a set again.
+	longResidency = 15 * time.Minute
+)
+
+// inUse reports whether a collection was searched within a residency. A small collection gets only minResidency.
+func (c *Cache) inUse(searched time.Time, vectors int64, residency time.Duration) bool {
+	if vectors < minWriteRows {
+		residency = minResidency
+	}
+	return searched.After(c.now().Add(-residency))
+}
+
+// isIdle reports whether a set may be evicted for another. An owner's set gets only minResidency.
+func (c *Cache) isIdle(set *cachedSet, residency time.Duration) bool {
+	if !set.all {
+		residency = minResidency
+	}
+	return !c.inUse(set.searched, int64(set.vectors()), residency)
+}
+
+// givesWayToReturn reports whether a set may be evicted for a collection that comes back.
+func (c *Cache) givesWayToReturn(set *cachedSet) bool {
+	return !set.all || c.isIdle(set, longResidency)
+}
+
+// reclaimableBytes returns the memory that evicting some sets and spilling the others would free.
+func (c *Cache) reclaimableBytes(mayEvict func(*cachedSet) bool) (bytes int64) {
+	for _, set := range c.sets {
+		if mayEvict(set) {
+			bytes += set.bytes
+		} else {
+			bytes += set.SpillableBytes()
+		}
+	}
+	return bytes
+}
 
 // loadLimit is how much of the memory loads and index builds may fill. The rest is for new vectors.
 func (c *Cache) loadLimit() int64 { return c.opts.LimitBytes / 10 * snippet.VectorLoadTenths }
@@ -31,10 +70,9 @@ func (c *Cache) SetLimit(bytes int64, residentShare float64) {
 	c.residentShare = residentShare
 	c.shrinkCodes()
 	c.spillDownTo(c.residentLimit(), c.now())
-	idle := c.now().Add(-minResidency)
 	for key, set := range c.sets {
 		// While memory is short, loads don't evict idle sets to make room, so idle owners' sets are removed here.
-		inTheWay := residentShare < 1 && set.searched.Before(idle)
+		inTheWay := residentShare < 1 && c.isIdle(set, minResidency)
 		if !key.all && (inTheWay || c.used > c.residentLimit()) {
 			c.remove(set)
 		}
@@ -74,15 +112,14 @@ func (c *Cache) shrink() {
 		set.index = nil
 		c.account(set)
 	}
-	c.evictDownTo(c.opts.LimitBytes, c.now())
+	c.evictDownTo(c.opts.LimitBytes, func(*cachedSet) bool { return true })
 }
 
 // admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room.
-func (c *Cache) admit(bytes int64) bool {
+func (c *Cache) admit(bytes int64, residency time.Duration) bool {
 	target := c.loadLimit() - bytes
-	idle := c.now().Add(-minResidency)
-	c.spillDownTo(target, idle)
-	c.evictDownTo(target, idle)
+	c.spillDownTo(target, c.now().Add(-minResidency))
+	c.evictDownTo(target, func(set *cachedSet) bool { return c.isIdle(set, residency) })
 	return c.used <= target
 }
 
@@ -98,19 +135,19 @@ func (c *Cache) spillDownTo(target int64, before time.Time) {
 	}
 }
 
-// evictDownTo is spillDownTo for whole sets.
-func (c *Cache) evictDownTo(target int64, before time.Time) {
-	for c.used > target && c.lru.Len() > 0 {
-		set := c.lru.Back().Value.(*cachedSet)
-		if set.searched.After(before) {
-			return
+// evictDownTo evicts sets for which mayEvict is true, until at most target bytes are used.
+func (c *Cache) evictDownTo(target int64, mayEvict func(*cachedSet) bool) {
+	for e := c.lru.Back(); e != nil && c.used > target; {
+		set := e.Value.(*cachedSet)
+		e = e.Prev()
+		if mayEvict(set) {
+			c.remove(set)
 		}
-		c.remove(set)
 	}
 }
 
 // admitResident makes room for a set that needs some bytes to be resident, and reports whether it could.
-func (c *Cache) admitResident(need int64) bool {
+func (c *Cache) admitResident(need int64, residency time.Duration) bool {
 	if !c.mayBeResident(need) {
 		return false
 	}
@@ -121,32 +158,25 @@ func (c *Cache) admitResident(need int64) bool {
 			c.account(set)
 		}
 	}
-	return c.admit(need)
+	return c.admit(need, residency)
 }
 
-// startLoadIfRoom starts the load of a whole collection that needs some bytes, or returns nil if there is no room. A
-// collection that doesn't fit into the memory is loaded into its spill file.
-func (c *Cache) startLoadIfRoom(key setKey, coll *snippet.Collection, need int64) *load {
-	if c.admitResident(need) {
-		return c.startLoad(key, loading, need, false)
+// startLoadIfRoom starts the load for a search of a whole collection, or returns nil if there is no room. A collection
+// that doesn't fit into the memory is loaded into its spill file.
+func (c *Cache) startLoadIfRoom(a *absentee) *load {
+	if c.admitResident(a.residentBytes(), minResidency) {
+		return c.startLoad(a.setKey, loading, a.residentBytes(), false)
 	}
-	need = bytesIfSpilled(coll, need)
-	if need > c.loadLimit() || c.now().Before(c.retrySpillAt) {
+	need := a.spilledBytes()
+	if need > c.loadLimit() || a.lacksDisk {
 		return nil
 	}
 	// Even recently searched sets spill rows for this one. That only slows their searches down.
 	c.spillDownTo(c.loadLimit()-need, c.now())
-	if !c.admit(need) {
+	if !c.admit(need, minResidency) {
 		return nil
 	}
-	return c.startLoad(key, loading, need, true)
-}
-
-// bytesIfSpilled returns the memory that a collection needs if its quantized values stay in the spill file, including
-// a buffer for writing that. resident is what it needs otherwise.
-func bytesIfSpilled(coll *snippet.Collection, resident int64) int64 {
-	inFile := int64(coll.Embedded) * (vector.BytesPerVector(coll.Dimension) - vector.BytesPerSpilledVector)
-	return resident - inFile + min(inFile>>Splits, writeBytes)
+	return c.startLoad(a.setKey, loading, need, true)
 }
 
 // pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
@@ -188,15 +218,15 @@ func (c *Cache) mayPageIn(set *cachedSet) bool {
 		return true
 	}
 	// Others give way only to a recently searched set that then fits as a whole.
-	if idle := set.searched.Before(c.now().Add(-minResidency)); idle {
-		return false
-	}
 	fitsWhole := set.bytes+set.SpilledBytes() <= c.loadLimit()
-	return fitsWhole && c.admit(bytes)
+	return !c.isIdle(set, minResidency) && fitsWhole && c.admit(bytes, longResidency)
 }
 
 // wasteful reports whether so many rows of a set are deleted that it is worth loading the set again.
 func wasteful(deleted, rows int) bool { return deleted > 100 && deleted > rows/3 }
+
+// mostlyDeleted reports whether so many rows are deleted that they must leave the spill file, however few they are.
+func mostlyDeleted(deleted, rows int) bool { return deleted > rows/2 }
 
 // reloadIfNeeded loads a set again if it is wasteful, or if its spill file is damaged or purged. Searches use the old
 // set meanwhile, if it is intact and there is room for both.
@@ -212,7 +242,8 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 	}
 	damaged := set.file.damaged()
 	lostFile := set.state == superseded
-	if !damaged && !lostFile && !wasteful(set.Deleted(), set.Len()) {
+	staleFile := set.file.File != nil && mostlyDeleted(set.Deleted(), set.Len())
+	if !damaged && !lostFile && !staleFile && !wasteful(set.Deleted(), set.Len()) {
 		return
 	}
 	if damaged || lostFile {
@@ -222,7 +253,7 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 		c.remove(set)
 	}
 	need := int64(set.Len()) * vector.BytesPerVector(set.dimension)
-	if c.mayBeResident(need) && c.admit(need) {
+	if c.mayBeResident(need) && c.admit(need, longResidency) {
 		first := state(ownerReading)
 		if set.all {
 			first = loading
@@ -233,9 +264,8 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 	if c.startRewrite(set) {
 		return
 	}
-	// There is no room for both sets. Unless the old one is still worth keeping, it goes, and the next search loads the
-	// new one.
-	if lostFile || set.Deleted() > set.Len()/2 {
+	// There is no room for both sets. Unless the old one is still worth keeping, it goes.
+	if lostFile || mostlyDeleted(set.Deleted(), set.Len()) {
 		c.remove(set)
 	}
 }

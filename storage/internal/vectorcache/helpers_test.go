@@ -28,6 +28,8 @@ type memoryDB struct {
 	dir string
 	*Cache
 	colls []*snippet.Collection
+	// configure changes the options of each new cache. It may be nil.
+	configure func(*Options)
 
 	commits sync.Mutex
 	state   atomic.Pointer[memoryView]
@@ -52,13 +54,17 @@ func (db *memoryDB) restart() {
 	if db.Cache != nil {
 		db.Close()
 	}
-	db.Cache = New(db, Options{
+	o := Options{
 		LimitBytes: 1 << 30,
 		Dir:        db.dir,
 		SpareBytes: func() (int64, error) { return 1 << 40, nil },
 		OutOfSpace: func() bool { return false },
 		Log:        slog.New(slog.NewTextHandler(failOnWrite{db.tb}, &slog.HandlerOptions{Level: slog.LevelError})),
-	})
+	}
+	if db.configure != nil {
+		db.configure(&o)
+	}
+	db.Cache = New(db, o)
 }
 
 // failOnWrite is a log destination that fails the test. The cache logs an error if it makes an unknown transition.
@@ -170,7 +176,8 @@ func (db *memoryDB) held(c *snippet.Collection) (resident, spilled int64) {
 // snapshot does what a search does first. The snapshot is nil if the cache has no room.
 func (db *memoryDB) snapshot(c *snippet.Collection, owners ...snippet.Owner) (*Snapshot, *memoryView) {
 	db.tb.Helper()
-	for {
+	// A load succeeds without a set if the set turns out not to fit. So the tries are limited, as in a real search.
+	for range 50 {
 		v := db.state.Load()
 		r := Request{Collection: c, Owners: owners, Index: v.index, Approximate: c.Approximate}
 		seen := map[snippet.Owner]int64{}
@@ -188,6 +195,7 @@ func (db *memoryDB) snapshot(c *snippet.Collection, owners ...snippet.Owner) (*S
 			return s, v
 		}
 	}
+	return nil, db.state.Load()
 }
 
 // check takes a snapshot and, if the cache has room, compares it with the database. It reports whether it has room.
@@ -211,6 +219,15 @@ func checkSnapshot(tb testing.TB, s *Snapshot, v *memoryView, c *snippet.Collect
 	search := searchOf(s, randomVector(c.Dimension, 1<<40))
 	matches, err := search.Best(tb.Context(), 1<<30)
 	must(tb, err)
+	checkMatches(tb, s, search, matches, v, c, owners)
+}
+
+// checkMatches is checkSnapshot after the scan.
+func checkMatches(
+	tb testing.TB, s *Snapshot, search *vector.Search, matches []vector.Match, v *memoryView, c *snippet.Collection,
+	owners []snippet.Owner,
+) {
+	tb.Helper()
 	want := maps.Clone(v.colls[c.ID])
 	maps.DeleteFunc(want, func(k Key, _ snippet.Vector) bool { return owners != nil && !slices.Contains(owners, k.Owner) })
 	for _, m := range matches {

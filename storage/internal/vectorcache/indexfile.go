@@ -96,9 +96,9 @@ func (c *Cache) writeIndexFiles() error {
 		}
 		if assignments != nil {
 			data := assignments().Encode()
-			c.files[path] = int64(len(data)) // first, so that a partial file is removed too
+			c.files[path] = int64(len(data))
 			if err := os.WriteFile(path, data, 0o640); err != nil {
-				return err
+				return errors.Join(err, c.removeFile(path)) // a later round writes the missing file
 			}
 		}
 	}

@@ -102,24 +102,29 @@ func (c *Cache) endLoad(load *load, read *ownedSet, at uint64, err error) {
 	case err == nil:
 		c.install(load, read, at)
 	case load.spilled: // until the next try, searches read the stored vectors
-		c.retrySpillAt = c.now().Add(minResidency)
+		if old := c.sets[load.setKey]; old != nil {
+			// A rewrite has replaced the file, but has failed to catch up. The old set would only start another rewrite,
+			// whereas the next load can use the new file.
+			c.remove(old)
+		}
+		if a := c.absentees[load.coll]; a != nil {
+			a.retry.extend(c.now())
+			c.noteLackOfDisk(a, err)
+		}
 	default:
 		outcome = err
+		if load.all { // perhaps no search is waiting to report the error
+			c.opts.Log.Warn("can't load a collection's vectors", "err", err)
+		}
 	}
 	load.endWait(outcome)
 	if load.inCache() {
 		return
 	}
 	c.enter(load.cachedSet, absent)
-	switch old := c.sets[load.setKey]; {
-	case old == nil:
-	case interrupted:
-		// The old set may be keeping a purged file open, so reload it now instead of at the next search.
+	// The old set may be keeping a purged file open, so reload it now instead of at the next search.
+	if old := c.sets[load.setKey]; old != nil && interrupted {
 		c.reloadIfNeeded(old)
-	case load.replacedBytes > 0:
-		// The rewrite has replaced the file, but has failed to catch up. Remove the old set, which would only start
-		// another rewrite. The next load can use the new file.
-		c.remove(old)
 	}
 }
 
@@ -169,6 +174,9 @@ func (c *Cache) install(load *load, read *ownedSet, at uint64) {
 	}
 	c.maintainIndex(set, false)
 	c.pageIn(set)
+	if mostlyDeleted(set.Deleted(), set.Len()) { // by the missed commits
+		c.reloadIfNeeded(set)
+	}
 }
 
 // read reads a set, and returns the log index whose state the set reflects. The changes of all later commits are in

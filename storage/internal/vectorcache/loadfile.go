@@ -167,7 +167,7 @@ func (c *Cache) readWithFile(v View, load *load) (all *ownedSet, err error) {
 	}
 	all = s.ownedSet
 	// Without compaction, reloadIfNeeded would find the set wasteful, and load it from the same file again.
-	if wasteful(s.Len()-claimed, s.Len()) {
+	if deleted := s.Len() - claimed; wasteful(deleted, s.Len()) || mostlyDeleted(deleted, s.Len()) {
 		if all, err = s.compact(c, load); err != nil {
 			return nil, err
 		}

@@ -195,7 +195,7 @@ func (c *Cache) reserveForOwner(load *load, borrowed, resident int64) bool {
 	bytes := borrowed*vector.BytesPerBorrowedVector + resident*vector.BytesPerVector(load.loan.dimension) +
 		bytesPerOwner
 	more := bytes - load.bytes
-	if load.isAbandoned() || more > 0 && !c.admitResident(more) {
+	if load.isAbandoned() || more > 0 && !c.admitResident(more, longResidency) {
 		load.endWait(errDontWait)
 		c.abandon(load)
 		return false

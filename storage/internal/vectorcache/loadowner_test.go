@@ -123,7 +123,8 @@ func TestNoSetKeepsAPurgedFileOpen(t *testing.T) {
 func TestALargeOwnerDoesNotWaitForItsCollectionsTurnAfterAStart(t *testing.T) {
 	db, c := withLargeOwner(t)
 	db.warming = 2
-	db.retrySpillAt = db.now().Add(minResidency)
+	db.setLimit(int64(c.Embedded) * vector.BytesPerVector(c.Dimension) / 2)
+	db.noteAbsent(c.ID, c.Dimension, int64(c.Embedded)).lacksDisk = true
 	if db.check(c, owner(0)); db.awaitLoads(c) != nil {
 		t.Error("a search has repeated a failed load")
 	}

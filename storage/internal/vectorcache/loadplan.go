@@ -25,11 +25,6 @@ type missingSet struct {
 	vectors int64
 }
 
-// residentBytes returns the memory of a resident set with some vectors of some owners.
-func (r Request) residentBytes(vectors, owners int64) int64 {
-	return vectors*vector.BytesPerVector(r.Collection.Dimension) + owners*bytesPerOwner
-}
-
 // slowToRead reports whether some stored vectors take so long to read that waiting for the spill file may pay.
 func (r Request) slowToRead(vectors int64) bool {
 	return vectors*4*int64(r.Collection.Dimension) >= splitBytes
@@ -37,23 +32,21 @@ func (r Request) slowToRead(vectors int64) bool {
 
 // chooseLoads returns the loads that a search should wait for. The result is nil if there is no room for the missing
 // sets, so that the search has to read the stored vectors. The caller holds c.mu.
-func (c *Cache) chooseLoads(missing []missingSet, r Request) []*load {
-	all := setKey{coll: r.Collection.VectorSpace(), all: true}
-	whole := c.loads[all]
+func (c *Cache) chooseLoads(a *absentee, missing []missingSet, r Request) []*load {
+	whole := c.loads[a.setKey]
 	if r.Owners == nil {
+		a.owners = min(r.OwnerCount, r.Vectors)
 		if whole == nil {
-			whole = c.startLoadIfRoom(all, r.Collection, r.residentBytes(r.Vectors, min(r.OwnerCount, r.Vectors)))
+			whole = c.startLoadIfRoom(a)
 		}
 		if whole == nil {
 			return nil
 		}
 		return []*load{whole}
 	}
-	// After a start, a large search doesn't wait for its collection's turn. But not just after a load has failed to
-	// write its spill file, or each search would repeat that load.
-	mayWarm := c.warming > 0 && !c.now().Before(c.retrySpillAt)
-	if whole == nil && mayWarm && r.slowToRead(r.Vectors) {
-		whole = c.startWarming(r.Collection)
+	// After a start, a large search doesn't wait for its collection's turn.
+	if whole == nil && c.warming > 0 && r.slowToRead(r.Vectors) {
+		whole = c.startWarming(a)
 	}
 	if whole == nil || whole.state == abandoned {
 		return c.startMissing(missing, r, nil)
@@ -111,7 +104,7 @@ func (c *Cache) startMissing(missing []missingSet, r Request, from *lender) (loa
 		bytesPerVector = vector.BytesPerBorrowedVector
 	}
 	// A search needs all of its sets, so no load starts unless there is room for all.
-	if owners > 0 && !c.admitResident(vectors*bytesPerVector+owners*bytesPerOwner) {
+	if owners > 0 && !c.admitResident(vectors*bytesPerVector+owners*bytesPerOwner, longResidency) {
 		return nil
 	}
 	if from != nil && !borrow {

@@ -166,7 +166,7 @@ func (c *Cache) mayCopy(load *load, r *rewritten) error {
 	size := int64(r.rows) * vector.FileBytesPerVector(r.dimension)
 	left := size - r.file.end
 	growth := max(size-c.files[c.spillPath(load.coll)], 0) // after a purge, c.files lacks the old file
-	if c.filesDisabled || c.opts.OutOfSpace() || spare-left < c.fileBytes()+growth+writeBytes {
+	if c.filesPaused() || c.opts.OutOfSpace() || spare-left < c.fileBytes()+growth+writeBytes {
 		return errNoRoom
 	}
 	c.mu.Lock()

@@ -482,6 +482,7 @@ func TestAStartBuildsTheIndexOfSpilledVectors(t *testing.T) {
 
 func TestAStartDoesNotWaitForARewrite(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
+	db.sweep([]snippet.Collection{*c})
 	db.holdRewrite(c)
 	warmed := make(chan struct{})
 	db.background.Go(func() {

@@ -46,21 +46,22 @@ func (c *Cache) spillPath(coll uint32) string {
 	return filepath.Join(c.opts.Dir, filePrefix+strconv.FormatUint(uint64(coll), 10)+fileSuffix)
 }
 
-// writeFiles appends new chunks to the spill files until the cache is closed.
+// writeFiles keeps the files up to date and brings absent collections back, until the cache is closed.
 func (c *Cache) writeFiles() {
 	for c.awaitFileWork() {
-		if err := errors.Join(c.writeSome(), c.writeIndexFiles()); err != nil {
-			c.fileMu.Lock()
-			c.filesDisabled = true
-			err = errors.Join(err, c.removeFiles()) // from now on, nobody would remove them on a full disk
-			c.fileMu.Unlock()
-			c.opts.Log.Warn("can't write a spill file, so vectors are loaded more slowly after the next start",
-				"err", err)
-			return
+		err := errors.Join(c.writeSome(), c.writeIndexFiles(), c.bringBack())
+		c.fileMu.Lock()
+		if err != nil && !c.filesPaused() { // the rounds go on, because the database may need the space of the files
+			c.retryFiles.extend(time.Now())
+			c.opts.Log.Warn("can't write a spill file", "err", err, "retry_in", c.retryFiles.pause)
 		}
+		c.fileMu.Unlock()
 		c.rewriteScattered()
 	}
 }
+
+// filesPaused reports whether no file may be written, because of a recent error. The caller holds c.fileMu.
+func (c *Cache) filesPaused() bool { return time.Now().Before(c.retryFiles.until) }
 
 // awaitFileWork waits for the next round of writeFiles, and returns false if the cache is closed.
 func (c *Cache) awaitFileWork() bool {
@@ -132,15 +133,15 @@ func (c *Cache) writeSome() error {
 	left := int64(writeBytes)
 	for _, u := range list {
 		written, err := c.append(&u.file, u.set.coll, u.set.dimension, u.chunks, &left)
-		if err != nil {
-			return err
-		}
 		c.noteFileWork() // a round writes at most writeBytes, so chunks may be left
 		c.mu.Lock()
 		u.set.file = u.file
 		u.set.MarkWritten(written)
 		c.spillDownTo(c.residentLimit(), c.now())
 		c.mu.Unlock()
+		if err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -155,7 +156,16 @@ func (c *Cache) diskHasRoom(replacedBytes int64) (bool, error) {
 	if err == nil && databaseNeedsSpace {
 		err = c.removeFiles()
 	}
-	return !full && !c.filesDisabled && taken+writeBytes < (spare+replacedBytes)/diskShare, err
+	return !full && !c.filesPaused() && taken+writeBytes < (spare+replacedBytes)/diskShare, err
+}
+
+// roomForFiles returns by how much the files can grow before diskHasRoom is false. The caller holds c.fileMu.
+func (c *Cache) roomForFiles() int64 {
+	spare, err := c.opts.SpareBytes()
+	if err != nil || c.filesPaused() || c.opts.OutOfSpace() {
+		return 0
+	}
+	return (spare - diskShare*(c.fileBytes()+writeBytes)) / (diskShare + 1) // the growth also reduces the spare space
 }
 
 // fileBytes returns the size of all files. The caller holds c.fileMu.
@@ -243,12 +253,14 @@ func (f *spillFile) create(path string, dimension int) error {
 	return nil
 }
 
-// append writes chunks to the end of a file until left is used up, and returns how many it wrote. The caller holds
-// c.fileMu.
+// append writes chunks to the end of a file until left is used up, and returns how many it wrote, also after an error.
+// The caller holds c.fileMu.
 func (c *Cache) append(
 	f *spillFile, coll uint32, dimension int, chunks []*vector.Chunk, left *int64,
 ) (written int, err error) {
 	path := c.spillPath(coll)
+	// Even a file without a header must be counted, so that it is removed like the others.
+	defer func() { c.files[path] = max(f.end, 1) }()
 	if f.File == nil {
 		if err := f.create(path, dimension); err != nil {
 			return 0, err
@@ -260,19 +272,23 @@ func (c *Cache) append(
 		}
 		end, err := chunk.Write(f.File, f.end)
 		if err != nil {
-			return 0, err
+			return written, err
 		}
 		*left -= end - f.end
 		f.end = end
 		written++
 	}
-	c.files[path] = f.end
 	return written, nil
 }
 
 // removeFiles removes all files, and the sets that have spilled rows. The caller holds c.fileMu.
 func (c *Cache) removeFiles() error {
 	c.mu.Lock()
+	for key, load := range c.loads {
+		if key.all && c.files[c.spillPath(key.coll)] > 0 { // its set would keep the space of the file
+			c.abandon(load)
+		}
+	}
 	for _, set := range c.sets {
 		if set.file.File == nil {
 			continue
@@ -333,20 +349,27 @@ func spillPaths(dir string) []string {
 	return names
 }
 
-// sweep removes the files of all collections but the given ones, and records the sizes of the remaining files.
+// sweep removes the files that none of the given collections needs, and records the collections and their files.
 func (c *Cache) sweep(colls []snippet.Collection) {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
 	keep := map[string]bool{}
 	for i := range colls {
 		keep[c.spillPath(colls[i].VectorSpace())] = true
-		keep[c.indexPath(colls[i].VectorSpace())] = true
+		keep[c.indexPath(colls[i].VectorSpace())] = colls[i].Embedded >= uint64(c.opts.ApproximateFrom)
 	}
 	for _, path := range spillPaths(c.opts.Dir) {
 		if info, err := os.Stat(path); err == nil && keep[path] {
 			c.files[path] = info.Size()
 		} else if err := os.Remove(path); err != nil {
-			c.opts.Log.Warn("can't remove the spill file of a deleted collection", "err", err)
+			c.opts.Log.Warn("can't remove a file of deleted vectors", "err", err)
 		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for i := range colls {
+		a := c.noteAbsent(colls[i].VectorSpace(), colls[i].Dimension, int64(colls[i].Embedded))
+		rows := c.files[c.spillPath(a.coll)] / vector.FileBytesPerVector(a.dimension)
+		a.fileLife = min(a.vectors, rows) - rows/2
 	}
 }

@@ -3,7 +3,6 @@ package vectorcache
 import (
 	"bytes"
 	"errors"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -234,27 +233,6 @@ func TestVectorsOfADeletedCollectionAreNotKept(t *testing.T) {
 	must(t, db.writeSome())
 	if _, err := os.Stat(db.spillPath(c.ID)); !os.IsNotExist(err) {
 		t.Errorf("their file is on the disk: %v", err)
-	}
-}
-
-// After a failed write of a file, the goroutine that watches the free disk space ends. Nothing would then remove files
-// from a full disk, so the cache must not create any.
-//
-//test:long
-func TestNoFilesAfterOneFailed(t *testing.T) {
-	db := newDB(t)
-	db.opts.SpareBytes = func() (int64, error) { return 0, os.ErrPermission }
-	db.warm()
-	eventually(t, "the failure", func() bool {
-		db.fileMu.Lock()
-		defer db.fileMu.Unlock()
-		return db.filesDisabled
-	})
-	db.fileMu.Lock()
-	defer db.fileMu.Unlock()
-	db.opts.SpareBytes = func() (int64, error) { return math.MaxInt64, nil }
-	if room, err := db.diskHasRoom(0); room || err != nil {
-		t.Errorf("there is room for files: %v, %v", room, err)
 	}
 }
 

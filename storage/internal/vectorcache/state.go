@@ -85,6 +85,9 @@ func (c *Cache) enter(set *cachedSet, next state) {
 		delete(c.sets, set.setKey)
 		c.lru.Remove(set.element)
 		c.free(set)
+		if set.all {
+			c.noteLeft(set)
+		}
 	}
 	c.stateChanged.Broadcast()
 }

@@ -58,7 +58,7 @@ func TestAThrottledSearchWaitsForAPermitItsDeadlineOrTheEndOfTheLoad(t *testing.
 		db.db = slowDB{db}
 		db.scansDuringLoads = make(searchqueue.FIFO, 1)
 		db.mu.Lock()
-		db.startWarming(c)
+		db.startLoad(setKey{coll: c.ID, all: true}, loading, 0, false)
 		throttle := db.throttleFor(requestOf(c, 0, vector.ParallelRows), nil)
 		db.mu.Unlock()
 

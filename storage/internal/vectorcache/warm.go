@@ -4,15 +4,14 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Warm loads whole collections in the background, as far as there is room: the small ones first, so that most are ready
 // soon. Then it calls done. It also starts the goroutines that write the spill files and drop unused codes.
 func (c *Cache) Warm(colls []snippet.Collection, done func()) {
-	c.sweep(colls)
 	colls = slices.DeleteFunc(colls, func(c snippet.Collection) bool { return c.Embedded == 0 })
+	c.sweep(colls)
 	slices.SortFunc(colls, func(a, b snippet.Collection) int { return cmp.Compare(a.Embedded, b.Embedded) })
 	c.mu.Lock()
 	c.warming = uint64(len(colls))
@@ -28,31 +27,24 @@ func (c *Cache) Warm(colls []snippet.Collection, done func()) {
 	c.background.Go(c.expireCodes)
 }
 
-// startWarming starts the load of a collection if that evicts nothing. It returns the collection's running load, or
-// nil. The caller holds c.mu.
-func (c *Cache) startWarming(coll *snippet.Collection) *load {
-	key := setKey{coll: coll.VectorSpace(), all: true}
-	bytes := int64(coll.Embedded) * vector.BytesPerVector(coll.Dimension)
-	switch {
-	case c.cachedOrLoading(key) || c.ctx.Err() != nil:
-		return c.loads[key]
-	case c.used+bytes <= c.loadLimit() && c.mayBeResident(bytes):
-		return c.startLoad(key, loading, bytes, false)
-	case c.used+bytesIfSpilled(coll, bytes) <= c.loadLimit():
-		return c.startLoad(key, loading, bytesIfSpilled(coll, bytes), true)
+// startWarming starts the load of a collection if that evicts nothing. Other sets may have to spill rows. The result is
+// the collection's running load, or nil. The caller holds c.mu.
+func (c *Cache) startWarming(a *absentee) *load {
+	if c.cachedOrLoading(a.setKey) {
+		return c.loads[a.setKey]
 	}
-	return nil
+	return c.startWhole(a, c.reclaimableBytes(func(*cachedSet) bool { return false }))
 }
 
 // warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
 func (c *Cache) warmOne(coll *snippet.Collection) {
-	key := setKey{coll: coll.VectorSpace(), all: true}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.startWarming(coll) == nil {
+	a := c.absentees[coll.VectorSpace()]
+	if a == nil || c.startWarming(a) == nil { // a is nil if the collection was deleted meanwhile
 		return
 	}
-	for c.arriving(key) { // after a failure, a search that needs the vectors reports the error
+	for c.arriving(a.setKey) {
 		c.stateChanged.Wait()
 	}
 }
@@ -71,6 +63,7 @@ func (c *Cache) countWarmed(colls []snippet.Collection) {
 	c.warming--
 	if c.warming == 0 {
 		c.warmIndexes(colls)
+		c.noteFileWork() // for bringBack
 	}
 }
 

@@ -497,7 +497,8 @@ func memoryLimit(node string, values map[string]float64, budget uint64) []Check 
 	return []Check{newCheck("memory limit", node, Warn, found, advice)}
 }
 
-// vectorMemory warns of each collection whose vectors don't fit into --vector-memory.
+// vectorMemory warns of each collection whose vectors don't fit into --vector-memory. If the node can't even write
+// them to its disk, it names the disk instead.
 func vectorMemory(node string, values map[string]float64) (checks []Check) {
 	var needed, present float64
 	var found []string
@@ -510,6 +511,10 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 			needed += values[name]
 			_, collection, _ := strings.Cut(labels, `collection="`)
 			collection, _, _ = strings.Cut(collection, `"`)
+			if file, ok := values["snipdb_storage_vector_unspilled_bytes{"+labels]; ok {
+				checks = append(checks, vectorDisk(node, collection, uint64(file)))
+				continue
+			}
 			found = append(found,
 				fmt.Sprintf("%s of the collection %s are only on disk", bytesText(uint64(values[name])), collection))
 		}
@@ -534,6 +539,15 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 		checks = append(checks, newCheck("vectors", node, Warn, text, advice))
 	}
 	return checks
+}
+
+// vectorDisk warns of a collection that isn't cached because its spill file can't be written.
+func vectorDisk(node, collection string, fileBytes uint64) Check {
+	found := fmt.Sprintf("the collection %s isn't cached, because its file of %s can't be written to the disk",
+		collection, bytesText(fileBytes))
+	return newCheck("vectors", node, Warn, found, "Searches in it read more. Free space on the disk of the data "+
+		"directory: such files may take half of the free space beyond twice --disk-low-bytes. The collection then returns "+
+		"by itself. If the disk has room, the node's log has the error.")
 }
 
 // bytesText formats a number of bytes.

@@ -272,6 +272,11 @@ func TestMetrics(t *testing.T) {
 	if got := Metrics("n1", values, 1<<30)[3]; !strings.Contains(got.Advice, "raise --memory-limit") {
 		t.Errorf("with shrunken caches: %+v", got)
 	}
+	values[`snipdb_storage_vector_unspilled_bytes{group="default",collection="notes"}`] = 2 << 30
+	if got := Metrics("n1", values, 1<<30)[3:]; len(got) != 1 || !strings.Contains(got[0].Found, "notes") ||
+		!strings.Contains(got[0].Found, "2.0GiB can't be written to the disk") || strings.Contains(got[0].Advice, "memory") {
+		t.Errorf("without room on the disk: %+v", got)
+	}
 	values = map[string]float64{
 		"process_open_fds":              90,
 		"process_max_fds":               65536,

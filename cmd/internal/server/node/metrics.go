@@ -102,6 +102,12 @@ func (m *groupMetrics) Collect(to chan<- prometheus.Metric) {
 			"Bytes of a collection's vectors and approximate index for which --vector-memory has no room.",
 			"collection", collection, bytes)
 	}
+	unspilled, _ := m.store.Unspilled()
+	for collection, bytes := range unspilled {
+		send.labelled(prometheus.GaugeValue, "snipdb_storage_vector_unspilled_bytes",
+			"Size of the file that a collection needs in order to be cached, and that can't be written to the disk.",
+			"collection", collection, bytes)
+	}
 }
 
 func (m *groupMetrics) collectSnapshot(send sender) {
