@@ -1,0 +1,153 @@
+package vectorcache
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/snipdb/snipdb/storage/internal/vector"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+const comebackRows, comebackOwners, comebackDimension = 4 * vector.ChunkRows, 40, 256
+
+// withSpilled returns a node whose collections have spill files. It has restarted with some bytes of memory for each
+// vector of one collection.
+func withSpilled(t *testing.T, bytesPerVector int64, names ...string) (*smallNode, *bytes.Buffer) {
+	n := newSmallNode(t)
+	for _, name := range names {
+		n.embed(name, comebackRows, comebackOwners, comebackDimension)
+	}
+	n.pass(idleInterval)
+	log := new(bytes.Buffer)
+	configure := n.configure
+	n.configure = func(o *Options) {
+		configure(o)
+		o.Log = slog.New(slog.NewTextHandler(log, nil))
+	}
+	n.memory = comebackRows * bytesPerVector
+	n.start()
+	n.pass(idleInterval)
+	return n, log
+}
+
+func TestACollectionReturnsSoonAfterALowDiskWhichIsLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := withSpilled(t, 100, "c")
+		c := n.colls[0]
+		n.disk.Store(0)
+		for i := range 8 {
+			n.pass(minResidency)
+			n.check(c, owner(i))
+			n.check(c)
+		}
+		synctest.Wait()
+		warnings := bytes.Count(log.Bytes(), []byte("level=WARN"))
+		if lack := n.LackDisk([]snippet.Collection{*c}); n.has(c) || lack["c"] == 0 || warnings != 1 {
+			t.Errorf("on a low disk, the collection is cached: %v; it lacks %v, and the log has %q", n.has(c), lack, log)
+		}
+		n.disk.Store(ample)
+		n.pass(idleInterval + 2*writeInterval)
+		if lack := n.LackDisk([]snippet.Collection{*c}); !n.has(c) || len(lack) > 0 {
+			t.Errorf("later, the collection is cached: %v; it lacks %v", n.has(c), lack)
+		}
+	})
+}
+
+func TestAFileThatCannotBeWrittenIsTriedAgainEverLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := withSpilled(t, 100, "c")
+		c := n.colls[0]
+		must(t, n.RemoveFiles())
+		obstacle := n.spillPath(c.ID) + "/obstacle" // not even root can replace a folder that isn't empty
+		must(t, os.MkdirAll(obstacle, 0o700))
+		n.pass(time.Hour)
+		tries := bytes.Count(log.Bytes(), []byte("vectors again"))
+		if lack := n.LackDisk([]snippet.Collection{*c}); tries < 2 || tries > 16 || lack["c"] == 0 {
+			t.Errorf("the load was tried %d times in an hour, and the collection lacks %v", tries, lack)
+		}
+		must(t, os.Remove(obstacle))
+		if n.pass(maxPause + minResidency); !n.has(c) {
+			t.Errorf("the collection isn't back: %s", log)
+		}
+	})
+}
+
+func TestWritingResumesAfterAnErrorAndTheFilesGiveWayMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := withSpilled(t, 1000, "c")
+		n.broken.Store(true)
+		n.pass(maxPause / 2)
+		n.broken.Store(false)
+		n.disk.Store(0)
+		if n.pass(idleInterval); len(n.filesOnDisk()) > 0 || !bytes.Contains(log.Bytes(), []byte("permission denied")) {
+			t.Errorf("the files on a low disk are %v, and the log has %q", n.filesOnDisk(), log)
+		}
+		n.disk.Store(ample)
+		if n.pass(maxPause); len(n.filesOnDisk()) != 1 {
+			t.Errorf("later, the files are %v", n.filesOnDisk())
+		}
+	})
+}
+
+func TestAStartLoadsACollectionAlthoughAnotherHasFilledTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if n, _ := withSpilled(t, 150, "a", "b"); !n.has(n.colls[0]) || !n.has(n.colls[1]) {
+			t.Errorf("a is cached: %v, b: %v", n.has(n.colls[0]), n.has(n.colls[1]))
+		}
+	})
+}
+
+// With 60 bytes for each vector, only one collection fits even if it is spilled. With 350, either fits as a whole, but
+// not beside the spilled other.
+func TestSearchesAmongOwnersDoNotMakeCollectionsEvictEachOtherInTurn(t *testing.T) {
+	for bytesPerVector, wantBoth := range map[int64]bool{60: false, 350: true} {
+		synctest.Test(t, func(t *testing.T) {
+			n, log := withSpilled(t, bytesPerVector, "a", "b")
+			a, b := n.colls[0], n.colls[1]
+			for i := range 8 {
+				for j := range 5 {
+					n.check(n.colls[i%2], owner((5*i+j)%comebackOwners))
+				}
+				n.pass(2 * minResidency)
+			}
+			// Before its first search, b may have been evicted once.
+			loads := bytes.Count(log.Bytes(), []byte("vectors again"))
+			if loads > 1 || !n.has(a) || n.has(b) != wantBoth {
+				t.Errorf("%d bytes: %d loads; a is cached: %v, b: %v", bytesPerVector, loads, n.has(a), n.has(b))
+			}
+			n.pass(longResidency)
+			n.check(b, owner(0))
+			if n.pass(idleInterval); !n.has(b) {
+				t.Errorf("%d bytes: a collection that nobody searches keeps the other out", bytesPerVector)
+			}
+		})
+	}
+}
+
+func TestASpillFileGoesWithItsVectors(t *testing.T) {
+	for name, before := range map[string]func(*smallNode){
+		"while the set is cached": func(n *smallNode) { n.limit(ample, 1) },
+		"while it is spilled":     func(*smallNode) {},
+		"while it is absent":      func(n *smallNode) { n.limit(0, 1) },
+		"just before a restart":   func(n *smallNode) { n.Close(); n.memory = 0 },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, _ := withSpilled(t, 100, "c")
+			c := n.colls[0]
+			before(n)
+			size := n.filesOnDisk()[n.spillPath(c.ID)]
+			n.deleteWhere(c, func(key Key) bool { return key.Number >= 100 })
+			if n.ctx.Err() != nil {
+				n.start()
+			}
+			n.pass(idleInterval)
+			if left := n.filesOnDisk()[n.spillPath(c.ID)]; size == 0 || left > size/20 {
+				t.Errorf("%s: the file had %d bytes, and has %d", name, size, left)
+			}
+		})
+	}
+}
