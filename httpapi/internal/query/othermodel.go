@@ -21,6 +21,38 @@ var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOt
 // new model during the search, or that one of the nodes hasn't applied the switch yet.
 var errSwitched = errors.New("the collection has switched to another model")
 
+// findDespiteModelChange wraps findFirstStage with all that a change of the collection's model requires, and adds the
+// warnings about the search's vector. If the search has met the vectors of another model, it returns errSwitched,
+// provided that mayRepeat is set and a second attempt may help. Otherwise it searches only the text.
+func (s *Searcher) findDespiteModelChange(ctx context.Context, p prepared, mayRepeat bool) (Result, error) {
+	embedded := p.embedded() // falling back on words removes the vector
+	result, err := s.findFirstStage(ctx, p)
+	if embedded {
+		err = s.confirmModel(ctx, p.coll, err)
+	}
+	switch {
+	case !errors.Is(err, contract.ErrOtherModel):
+	case mayRepeat && maySwitch(p.coll):
+		return Result{}, errSwitched
+	case embedded:
+		p.warning, err = fallBackOnWords(p.coll, p.query, err)
+		if err == nil {
+			result, err = s.findFirstStage(ctx, p)
+		}
+	}
+	if err != nil || result.Found == nil {
+		return result, withNewDimension(err, p.coll)
+	}
+	result.Found.Warn(p.warning)
+	if p.ownVector {
+		result.Found.Warn(generationWarning(p.coll, p.query.Vector))
+	}
+	if embedded {
+		result.Found.Warn(s.Embedders.Warning(ctx, p.coll))
+	}
+	return result, nil
+}
+
 // maySwitch reports whether a search that has met another model's vectors is worth repeating, because a second attempt
 // may embed the query with a different model. That can happen if other nodes apply a model switch earlier or later than
 // this node, or if this shard has no recorded model and learns it from the first attempt. c is nil if the collection

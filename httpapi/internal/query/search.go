@@ -2,7 +2,6 @@ package query
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -110,45 +109,41 @@ func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, ma
 		return Result{}, err
 	}
 	q.Understand = q.Understand && q.Mode != snippet.ByVector
-	first := func() *snippet.Search {
-		if reranked {
-			return firstStage(q)
-		}
-		return q
-	}
-	embedded := !ownVector && len(q.Vector) > 0
-	var result Result
-	if embedded && warning == "" { // with a warning, the model can't read the query itself
-		result, err = s.findReadable(ctx, r, coll, first())
-	} else {
-		result, err = s.find(ctx, r, first())
-	}
-	if embedded {
-		err = s.confirmModel(ctx, coll, err)
-	}
-	if errors.Is(err, contract.ErrOtherModel) && mayRepeat && maySwitch(coll) {
-		return Result{}, errSwitched
-	}
-	if errors.Is(err, contract.ErrOtherModel) && embedded {
-		warning, err = fallBackOnWords(coll, q, err)
-		if err == nil {
-			result, err = s.find(ctx, r, first())
-		}
-	}
+	p := prepared{Request: r, coll: coll, query: q, reranked: reranked, ownVector: ownVector, warning: warning}
+	result, err := s.findDespiteModelChange(ctx, p, mayRepeat)
 	if err != nil || result.Found == nil {
-		return result, withNewDimension(err, coll)
-	}
-	result.Found.Warn(warning)
-	if ownVector {
-		result.Found.Warn(generationWarning(coll, q.Vector))
-	}
-	if embedded {
-		result.Found.Warn(s.Embedders.Warning(ctx, coll))
+		return result, err
 	}
 	if reranked {
 		s.rerank(ctx, r, q, result.Found)
 	}
 	return result, nil
+}
+
+// prepared is a normalized search whose text has been embedded, if that was needed and possible.
+type prepared struct {
+	Request
+	// coll is the collection as it was before the text was embedded. It may be nil: see settings.
+	coll                *snippet.Collection
+	query               *snippet.Search
+	reranked, ownVector bool
+	// warning says why the model's vector of the text isn't searched as usual, or is "".
+	warning string
+}
+
+// embedded reports whether the search has a vector that the node has made.
+func (p prepared) embedded() bool { return !p.ownVector && len(p.query.Vector) > 0 }
+
+// findFirstStage returns the hits of a search, before they are reranked.
+func (s *Searcher) findFirstStage(ctx context.Context, p prepared) (Result, error) {
+	q := p.query
+	if p.reranked {
+		q = firstStage(q)
+	}
+	if p.embedded() && p.warning == "" { // with a warning, the model can't read the query itself
+		return s.findReadable(ctx, p.Request, p.coll, q)
+	}
+	return s.find(ctx, p.Request, q)
 }
 
 // find has the backend run a normalized search.
