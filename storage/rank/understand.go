@@ -172,7 +172,8 @@ const (
 	OnlyDate = Traits(language.OnlyDate)
 	// Statement is ByOther or Labelled, and tells something that may be about the preferred speaker.
 	Statement = Traits(language.Statement)
-	// ToSpeaker is a Statement that addresses or names that speaker, or a snippet that is no turn and names them.
+	// ToSpeaker is a Statement that addresses or names the preferred speaker. A snippet that isn't a turn, such as a
+	// note, has this trait if it names the preferred speaker.
 	ToSpeaker = Traits(language.ToSpeaker)
 	// BeginsNamedSection is the first snippet below a heading that the query names. Shards set it in every hybrid search.
 	BeginsNamedSection Traits = 1 << 7

@@ -24,8 +24,9 @@ const fusedHits = 200
 // is too low to matter.
 var noScore = math.Inf(-1)
 
-// rankingScore returns the score by which a vector is ranked, from its quantized and its exact score. A quantized score
-// is raised to min_similarity, so that the coordinator of several shards can apply that limit to it.
+// rankingScore returns the score by which a vector is ranked. The exact score alone decides whether the vector passes
+// min_similarity. A search on quantized scores then ranks the vector by its quantized score, but by at least
+// min_similarity. Otherwise the coordinator of several shards, which applies that limit again, would drop the hit.
 func (x *searcher) rankingScore(quantized, exact float64) float64 {
 	switch {
 	case exact < x.minSimilarity():

@@ -377,8 +377,9 @@ func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []
 	if v.stored == nil || !v.stored.former {
 		return nil, nil
 	}
-	// If the replacement didn't shorten a remembered version's lifetime, the search can stop there: the version's
-	// predecessors expire no later, so they weren't shortened either.
+	// formerVersions walks back through the history. It can stop at a version that remember wrote and whose lifetime
+	// wasn't shortened: that version's predecessors expire no later, so they weren't shortened either. Another program's
+	// document keeps its own expiry, which says nothing about its predecessors, so the walk continues there.
 	mayHideShortened := func(doc *document) bool { return !doc.remembered || outlives(ownExpiry(doc), doc.ExpiresAt) }
 	history, _, err := r.m.formerVersions(ctx, []document{*v.stored}, mayHideShortened)
 	if err != nil {
