@@ -42,8 +42,8 @@ func TestTheCacheRecoversFromAnyHistory(t *testing.T) {
 	}
 }
 
-// smallNode is a memoryDB with a disk and a memory limit that may change at any time. Its background work runs, so a test
-// must be in a synctest bubble.
+// smallNode is a memoryDB with a disk and a memory limit that may change at any time. Its background work runs, so a
+// test must be in a synctest bubble.
 type smallNode struct {
 	*memoryDB
 	// disk is the spare space without the cache's files.
@@ -313,7 +313,8 @@ func (h *history) checkNothingIsLeft() {
 		}
 	}
 	if h.used != used || used > h.memory || len(h.loads) > 0 || h.lru.Len() != len(h.sets) {
-		h.t.Errorf("%d of %d bytes count as used, the sets have %d, and %d loads run", h.used, h.memory, used, len(h.loads))
+		h.t.Errorf("%d of %d bytes count as used, the sets have %d, and %d loads run",
+			h.used, h.memory, used, len(h.loads))
 	}
 	onDisk := h.filesOnDisk()
 	for path, size := range h.files {
@@ -326,8 +327,8 @@ func (h *history) checkNothingIsLeft() {
 		size, exists := onDisk[path]
 		rows := size / vector.FileBytesPerVector(c.Dimension)
 		if _, counted := h.files[path]; exists != counted || exists && (c.Embedded == 0 || rows > 2*int64(c.Embedded)+2) {
-			h.t.Errorf("%s has %d vectors, and its file %d rows; exists: %v, counted: %v", c.Name, c.Embedded, rows, exists,
-				counted)
+			h.t.Errorf("%s has %d vectors, and its file %d rows; exists: %v, counted: %v",
+				c.Name, c.Embedded, rows, exists, counted)
 		}
 		delete(onDisk, path)
 	}

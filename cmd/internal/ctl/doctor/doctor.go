@@ -545,9 +545,10 @@ func vectorMemory(node string, values map[string]float64) (checks []Check) {
 func vectorDisk(node, collection string, fileBytes uint64) Check {
 	found := fmt.Sprintf("the collection %s isn't cached, because its file of %s can't be written to the disk",
 		collection, bytesText(fileBytes))
-	return newCheck("vectors", node, Warn, found, "Searches in it read more. Free space on the disk of the data "+
-		"directory: such files may take half of the free space beyond twice --disk-low-bytes. The collection then returns "+
-		"by itself. If the disk has room, the node's log has the error.")
+	advice := "Searches in it read more. Free space on the disk of the data directory: such files may take half of " +
+		"the free space beyond twice --disk-low-bytes. The collection then returns by itself. If the disk has room, " +
+		"the node's log has the error."
+	return newCheck("vectors", node, Warn, found, advice)
 }
 
 // bytesText formats a number of bytes.

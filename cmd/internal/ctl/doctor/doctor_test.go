@@ -273,8 +273,9 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("with shrunken caches: %+v", got)
 	}
 	values[`snipdb_storage_vector_unspilled_bytes{group="default",collection="notes"}`] = 2 << 30
-	if got := Metrics("n1", values, 1<<30)[3:]; len(got) != 1 || !strings.Contains(got[0].Found, "notes") ||
-		!strings.Contains(got[0].Found, "2.0GiB can't be written to the disk") || strings.Contains(got[0].Advice, "memory") {
+	const onDisk = "the collection notes isn't cached, because its file of 2.0GiB can't be written to the disk"
+	if got := Metrics("n1", values, 1<<30)[3:]; len(got) != 1 || got[0].Found != onDisk ||
+		strings.Contains(got[0].Advice, "memory") {
 		t.Errorf("without room on the disk: %+v", got)
 	}
 	values = map[string]float64{
