@@ -146,9 +146,7 @@ func (c *Cache) Free() {
 	c.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, set := range c.sets {
-		c.remove(set)
-	}
+	c.discard(anySet)
 }
 
 // Commit applies the changes of the commit at a log index, before they are written to the database. dropped are the
@@ -186,11 +184,9 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 			}
 		}
 	}
-	c.dropped = append(c.dropped, dropped...)
 	for _, coll := range dropped {
 		c.forget(coll)
 		delete(c.retired, coll)
-		c.noteFileWork()
 	}
 	c.shrink()
 	for _, set := range indexed {
@@ -211,31 +207,33 @@ func (c *Cache) Retire(spaces []uint32) {
 		c.forget(space)
 		c.retired[space] = true
 	}
-	c.dropped = append(c.dropped, spaces...)
-	c.noteFileWork()
 }
 
-// forget removes all that the cache knows of a deleted collection, except for its files.
+// forget removes all that the cache knows of a deleted collection, and has its files removed soon.
 func (c *Cache) forget(coll uint32) {
-	c.clear(coll)
+	c.discard(func(set *cachedSet) bool { return set.coll == coll })
 	delete(c.absentees, coll)
 	delete(c.seen, coll)
 	delete(c.unstored, coll)
+	c.dropped = append(c.dropped, coll)
+	c.noteFileWork()
 }
 
-// clear removes the sets and abandons the loads of a collection and its owners.
-func (c *Cache) clear(coll uint32) {
-	for key, set := range c.sets {
-		if key.coll == coll {
+// discard removes the sets for which doomed is true, and abandons the loads of such sets.
+func (c *Cache) discard(doomed func(*cachedSet) bool) {
+	for _, set := range c.sets {
+		if doomed(set) {
 			c.remove(set)
 		}
 	}
-	for key, load := range c.loads {
-		if key.coll == coll {
+	for _, load := range c.loads {
+		if doomed(load.cachedSet) {
 			c.abandon(load)
 		}
 	}
 }
+
+func anySet(*cachedSet) bool { return true }
 
 // Loading reports whether the vectors of a whole collection are on their way into the cache.
 func (c *Cache) Loading(coll *snippet.Collection) bool {

@@ -95,13 +95,8 @@ func (c *Cache) mayEncode(set *cachedSet) bool {
 
 // expireCodes calls endCodesPeriod once every codesPeriod, until the cache is closed.
 func (c *Cache) expireCodes() {
-	for {
-		select {
-		case <-c.ctx.Done():
-			return
-		case <-time.After(codesPeriod):
-			c.endCodesPeriod()
-		}
+	for c.pause(codesPeriod) == nil {
+		c.endCodesPeriod()
 	}
 }
 

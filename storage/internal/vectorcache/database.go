@@ -1,27 +1,6 @@
 // Package vectorcache keeps the vectors of collections in memory, scalar-quantized to one byte per dimension (package
 // vector), within a memory limit. The package knows no keys or column families: all that it gets of the database is a
-// Database.
-//
-//	cache.go     commits, and the snapshots that searches take
-//	state.go     the states of a set, and the function that changes them
-//	owners.go    the rows of each owner
-//	warm.go      loading all collections after a start
-//	comeback.go  loading a collection again once there is room, and removing stale spill files
-//	loadplan.go  which loads a search waits for
-//	load.go      loading a set from the database
-//	loadfile.go  loading a set with the help of its spill file
-//	fileindex.go finding the rows of that file
-//	loadowner.go lending that file to the loads of large owners
-//	throttle.go  leaving CPU time to the loads
-//	catchup.go   the commits that a load has missed
-//	spill.go     writing and removing the spill files
-//	rewrite.go   sorting a spill file by owner
-//	precopy.go   writing the sorted file while commits go on
-//	eviction.go  which vectors are resident
-//	codes.go     which collections have 4-bit codes
-//	index.go     keeping the approximate index up to date
-//	indexfile.go storing that index
-//	purge.go     removing deleted vectors from these files
+// Database. DESIGN.md has the states of a set, the ordinary path, and a map of the files. Begin with state.go.
 package vectorcache
 
 import (

@@ -112,7 +112,7 @@ func (c *Cache) shrink() {
 		set.index = nil
 		c.account(set)
 	}
-	c.evictDownTo(c.opts.LimitBytes, func(*cachedSet) bool { return true })
+	c.evictDownTo(c.opts.LimitBytes, anySet)
 }
 
 // admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room.

@@ -91,7 +91,10 @@ func (c *Cache) endLoad(load *load, read *ownedSet, at uint64, err error) {
 	delete(c.loads, load.setKey)
 	c.release(load.cachedSet)
 	if load.all {
-		c.endLoans(load.coll)
+		// The loans end with the load, or they could keep a purged or replaced file on the disk for ever.
+		c.discard(func(set *cachedSet) bool {
+			return set.coll == load.coll && (set.state == ownerBorrowing || set.state == ownerBorrowed)
+		})
 	}
 	interrupted := load.isAbandoned() || load.isCopying()
 	outcome := ErrStale // the waiting searches start again
@@ -140,7 +143,8 @@ func (c *Cache) install(load *load, read *ownedSet, at uint64) {
 	}
 	switch {
 	case set.all:
-		c.clear(set.coll) // no search will use the sets of the collection's owners again
+		// No search will use the sets of the collection's owners again.
+		c.discard(func(owners *cachedSet) bool { return owners.coll == set.coll })
 		c.enter(set, serving)
 	case set.borrowed != nil:
 		c.enter(set, ownerBorrowed)

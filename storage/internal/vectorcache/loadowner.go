@@ -204,18 +204,3 @@ func (c *Cache) reserveForOwner(load *load, borrowed, resident int64) bool {
 	load.bytes = bytes
 	return true
 }
-
-// endLoans removes the sets and ends the loads that borrow from a collection's file. It is called when the
-// collection's load ends in any way. Otherwise they could keep a purged or replaced file on the disk for ever.
-func (c *Cache) endLoans(coll uint32) {
-	for key, set := range c.sets {
-		if key.coll == coll && set.state == ownerBorrowed {
-			c.remove(set)
-		}
-	}
-	for key, load := range c.loads {
-		if key.coll == coll && load.state == ownerBorrowing {
-			c.abandon(load)
-		}
-	}
-}

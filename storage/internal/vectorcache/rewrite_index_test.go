@@ -164,7 +164,7 @@ func TestAMovingIndexStaysAccountedForWhenMemoryGetsShort(t *testing.T) {
 			db.opts.LimitBytes = db.used - 1
 			db.shrink()
 		},
-		"an eviction": func(db *memoryDB) { db.evictDownTo(0, func(*cachedSet) bool { return true }) },
+		"an eviction": func(db *memoryDB) { db.evictDownTo(0, anySet) },
 	} {
 		db, c := newScatteredWithLists(t)
 		index, _ := db.settledIndex(c)

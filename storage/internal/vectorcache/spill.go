@@ -69,13 +69,8 @@ func (c *Cache) awaitFileWork() bool {
 	case <-c.ctx.Done():
 		return false
 	case <-c.fileWork:
+		return c.pause(writeInterval) == nil
 	case <-time.After(idleInterval):
-		return true
-	}
-	select {
-	case <-c.ctx.Done():
-		return false
-	case <-time.After(writeInterval):
 		return true
 	}
 }
