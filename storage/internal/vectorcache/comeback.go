@@ -112,11 +112,11 @@ func (c *Cache) bringBack() (err error) {
 			mayLoad = mayLoad && set != nil // two loads could each take the disk space that the other needs
 			continue
 		}
-		if set != nil && set.file.File != nil {
+		if set != nil && set.file.File != nil && set.Len() > 0 { // a rewrite may leave a file without rows
 			continue
 		}
 		path := c.spillPath(a.coll)
-		if isStale := set != nil || a.fileLife <= 0; isStale && c.files[path] > 0 {
+		if _, hasFile := c.files[path]; hasFile && (set != nil || a.fileLife <= 0) {
 			err = errors.Join(err, c.removeFile(path))
 		}
 		if set != nil || a.vectors == 0 {

@@ -128,6 +128,23 @@ func TestSearchesAmongOwnersDoNotMakeCollectionsEvictEachOtherInTurn(t *testing.
 	}
 }
 
+func TestAnEmptiedCollectionKeepsNoFileAndNoSetsOfOwners(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := withSpilled(t, 100, "c")
+		c := n.colls[0]
+		n.deleteWhere(c, func(Key) bool { return true }) // a rewrite follows, because both sets don't fit
+		if n.pass(idleInterval); len(n.filesOnDisk()) > 0 {
+			t.Errorf("the files are %v", n.filesOnDisk())
+		}
+		n.start()
+		n.check(c, owner(0))
+		n.embedMore(c, 1, 1)
+		if bytes, _ := n.held(c); uint64(bytes) != n.Stats().Bytes {
+			t.Errorf("the collection's set has %d bytes: %+v", bytes, n.Stats())
+		}
+	})
+}
+
 func TestASpillFileGoesWithItsVectors(t *testing.T) {
 	for name, before := range map[string]func(*smallNode){
 		"while the set is cached": func(n *smallNode) { n.limit(ample, 1) },

@@ -143,8 +143,6 @@ func (c *Cache) install(load *load, read *ownedSet, at uint64) {
 	}
 	switch {
 	case set.all:
-		// No search will use the sets of the collection's owners again.
-		c.discard(func(owners *cachedSet) bool { return owners.coll == set.coll })
 		c.enter(set, serving)
 	case set.borrowed != nil:
 		c.enter(set, ownerBorrowed)

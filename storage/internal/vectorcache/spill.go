@@ -254,8 +254,7 @@ func (c *Cache) append(
 	f *spillFile, coll uint32, dimension int, chunks []*vector.Chunk, left *int64,
 ) (written int, err error) {
 	path := c.spillPath(coll)
-	// Even a file without a header must be counted, so that it is removed like the others.
-	defer func() { c.files[path] = max(f.end, 1) }()
+	defer func() { c.files[path] = f.end }() // also after an error, so that a partial file is removed like the others
 	if f.File == nil {
 		if err := f.create(path, dimension); err != nil {
 			return 0, err

@@ -76,6 +76,9 @@ func (c *Cache) enter(set *cachedSet, next state) {
 	set.state = next
 	switch {
 	case set.inCache() && !wasInCache:
+		if set.all { // no search will use the sets of the collection's owners again
+			c.discard(func(owners *cachedSet) bool { return owners.coll == set.coll })
+		}
 		c.sets[set.setKey] = set
 		set.element = c.lru.PushBack(set)
 		if !set.searched.IsZero() { // a set that no search has asked for is the first to give way
