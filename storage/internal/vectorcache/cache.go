@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/list"
 	"context"
+	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
@@ -36,6 +37,8 @@ type Cache struct {
 	mu    sync.Mutex
 	sets  map[setKey]*cachedSet
 	loads map[setKey]*load
+	// stateChanged is signalled when a set changes its state.
+	stateChanged sync.Cond
 	// lru has the sets, the most recently searched first.
 	lru *list.List
 	// seen are the existing collections whose vectors a commit has changed since the start.
@@ -53,17 +56,17 @@ type Cache struct {
 	// unstored has the changes that the index files lack, by collection. purges counts the calls of Purge.
 	unstored map[uint32]*unstoredChanges
 	purges   int
-	// retrySpillAt is when a load may write a spill file again, after one has failed to.
-	retrySpillAt time.Time
+	// absentees has the collections whose sets are absent, or have been.
+	absentees map[uint32]*absentee
 	// The counters of Stats.
 	loadWaits, warming                   uint64
 	diskSearches, fromFile, fromDatabase atomic.Uint64
 
 	// fileMu is held while spill files are written or removed, and is taken before mu. It guards the sizes of all files
-	// by path, and filesDisabled: a file couldn't be written, so there are none until the next start.
-	fileMu        sync.Mutex
-	files         map[string]int64
-	filesDisabled bool
+	// by path, and retryFiles, which pauses all writing after an error.
+	fileMu     sync.Mutex
+	files      map[string]int64
+	retryFiles backoff
 
 	// databaseScan admits one search at a time that reads all stored vectors, and training one index build.
 	databaseScan searchqueue.Queue
@@ -83,21 +86,20 @@ type setKey struct {
 	all   bool
 }
 
-// cachedSet is a set in the cache.
+// cachedSet is a set in the cache, or on its way there.
 type cachedSet struct {
 	setKey
+	// state is changed only by Cache.enter.
+	state state
+	// ownedSet is nil until the set has been loaded.
 	*ownedSet
 	// loadedAt is the first log index that the set knows (V1), and changedAt that of its last change.
 	loadedAt, changedAt uint64
-	// bytes is the set's part of Cache.used.
-	bytes    int64
+	// bytes is the set's part of Cache.used. During its load, that is the reserved memory.
+	bytes int64
+	// searched is when a search last asked for the set; zero if none did.
 	searched time.Time
 	element  *list.Element // in Cache.lru
-	// pagingIn is closed when no more spilled chunks are being made resident. It is nil if none are.
-	pagingIn chan struct{}
-	// superseded says that a purge or a rewrite has removed the set's spill file. The set must be loaded again, and is
-	// never written: its deleted vectors must not reach the disk after a purge.
-	superseded bool
 	// retryRewriteAt is when the spill file may be rewritten again, after a rewrite has failed.
 	retryRewriteAt time.Time
 	indexState
@@ -121,12 +123,14 @@ func New(db Database, o Options) *Cache {
 		seen:             map[uint32]bool{},
 		retired:          map[uint32]bool{},
 		unstored:         map[uint32]*unstoredChanges{},
+		absentees:        map[uint32]*absentee{},
 		files:            map[string]int64{},
 		databaseScan:     searchqueue.DatabaseScans.New(o.NewQueue),
 		scansDuringLoads: searchqueue.ScansDuringLoads.New(o.NewQueue),
 		training:         make(chan struct{}, 1),
 		fileWork:         make(chan struct{}, 1),
 	}
+	c.stateChanged.L = &c.mu
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	return c
 }
@@ -142,9 +146,7 @@ func (c *Cache) Free() {
 	c.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, set := range c.sets {
-		c.remove(set)
-	}
+	c.discard(anySet)
 }
 
 // Commit applies the changes of the commit at a log index, before they are written to the database. dropped are the
@@ -163,7 +165,7 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 		}
 		// The vector may be in two sets: that of the collection, and that of its owner.
 		for _, key := range []setKey{{coll: change.Collection, all: true}, {coll: change.Collection, owner: change.Owner}} {
-			if load := c.loads[key]; load != nil && !load.abandoned {
+			if load := c.loads[key]; load != nil && !load.isAbandoned() {
 				load.missed.add(index, change)
 			}
 			if set := c.sets[key]; set != nil {
@@ -173,17 +175,18 @@ func (c *Cache) Commit(index uint64, changes iter.Seq[Change], dropped []uint32)
 				c.apply(set, index, change)
 				// A search would have started this earlier. A set that only gets writes would grow to the memory
 				// limit, and its spill file beyond that.
-				if mostlyDeleted := set.Deleted() > set.Len()/2; mostlyDeleted {
+				if mostlyDeleted(set.Deleted(), set.Len()) {
 					c.reloadIfNeeded(set)
 				}
 			}
+			if key.all && c.sets[key] == nil && c.absentees[key.coll] != nil {
+				c.absentees[key.coll].count(change)
+			}
 		}
 	}
-	c.dropped = append(c.dropped, dropped...)
 	for _, coll := range dropped {
 		c.forget(coll)
 		delete(c.retired, coll)
-		c.noteFileWork()
 	}
 	c.shrink()
 	for _, set := range indexed {
@@ -204,29 +207,33 @@ func (c *Cache) Retire(spaces []uint32) {
 		c.forget(space)
 		c.retired[space] = true
 	}
-	c.dropped = append(c.dropped, spaces...)
+}
+
+// forget removes all that the cache knows of a deleted collection, and has its files removed soon.
+func (c *Cache) forget(coll uint32) {
+	c.discard(func(set *cachedSet) bool { return set.coll == coll })
+	delete(c.absentees, coll)
+	delete(c.seen, coll)
+	delete(c.unstored, coll)
+	c.dropped = append(c.dropped, coll)
 	c.noteFileWork()
 }
 
-// forget removes all that the cache knows of a deleted collection, except for its files.
-func (c *Cache) forget(coll uint32) {
-	c.removeSetsOf(coll)
-	for key, load := range c.loads {
-		if key.coll == coll {
-			load.abandoned = true
-		}
-	}
-	delete(c.seen, coll)
-	delete(c.unstored, coll)
-}
-
-func (c *Cache) removeSetsOf(coll uint32) {
-	for key, set := range c.sets {
-		if key.coll == coll {
+// discard removes the sets for which doomed is true, and abandons the loads of such sets.
+func (c *Cache) discard(doomed func(*cachedSet) bool) {
+	for _, set := range c.sets {
+		if doomed(set) {
 			c.remove(set)
 		}
 	}
+	for _, load := range c.loads {
+		if doomed(load.cachedSet) {
+			c.abandon(load)
+		}
+	}
 }
+
+func anySet(*cachedSet) bool { return true }
 
 // Loading reports whether the vectors of a whole collection are on their way into the cache.
 func (c *Cache) Loading(coll *snippet.Collection) bool {
@@ -253,9 +260,7 @@ func (c *Cache) createIfFirst(coll uint32, v snippet.Vector) error {
 	if some, err := c.db.HasVectors(coll); some || err != nil {
 		return err
 	}
-	set := &cachedSet{setKey: key, ownedSet: newOwnedSet(v.Dimension()), loadedAt: c.db.Index()}
-	set.element = c.lru.PushBack(set)
-	c.sets[key] = set
+	c.enter(&cachedSet{setKey: key, ownedSet: newOwnedSet(v.Dimension()), loadedAt: c.db.Index()}, serving)
 	return nil
 }
 
@@ -265,6 +270,7 @@ func (c *Cache) apply(set *cachedSet, index uint64, change Change) {
 	switch v := change.Vector; {
 	case v == nil:
 		set.Delete(index, change.Number)
+		c.account(set) // the history of commits may have grown
 		return
 	case set.Len() == 0: // the dimension wasn't known
 		set.ownedSet = newOwnedSet(v.Dimension())
@@ -283,20 +289,26 @@ func (c *Cache) account(set *cachedSet) {
 	set.bytes = bytes
 }
 
-func (c *Cache) remove(set *cachedSet) {
+// release takes a set's memory out of Cache.used.
+func (c *Cache) release(set *cachedSet) {
+	c.used -= set.bytes
+	set.bytes = 0
+}
+
+func (c *Cache) remove(set *cachedSet) { c.enter(set, absent) }
+
+// free gives up the memory of a set that has left the cache, and stops the work on its index.
+func (c *Cache) free(set *cachedSet) {
 	if set.stopIndexing != nil {
 		set.stopIndexing()
 	}
 	c.dropCodes(set, set.CodeBytes())
-	c.used -= set.bytes
-	set.bytes = 0
+	c.release(set)
 	if load := c.loads[set.setKey]; load != nil { // an index that a rewrite has moved stays in memory
 		c.addUsed(load.sharedBytes)
 		load.bytes += load.sharedBytes
 		load.sharedBytes = 0
 	}
-	c.lru.Remove(set.element)
-	delete(c.sets, set.setKey)
 }
 
 // Request describes the vectors that a search needs.
@@ -333,16 +345,13 @@ func (c *Cache) Get(ctx context.Context, r Request) (*Snapshot, error) {
 		c.diskSearches.Add(1)
 	}
 	for _, load := range loads {
-		select {
-		case <-load.done:
-			if load.err != nil {
-				return nil, load.err
-			}
-		case <-load.slow: // writing a spill file may take minutes, so the search reads the stored vectors instead
+		err := load.await(ctx)
+		if errors.Is(err, errDontWait) {
 			c.diskSearches.Add(1)
 			return nil, nil
-		case <-ctx.Done():
-			return nil, ctx.Err()
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return snapshot, err
@@ -364,7 +373,13 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 		snapshot.Throttle = c.throttleFor(r, snapshot.Scopes)
 		return snapshot, nil, nil
 	}
-	// The whole collection isn't cached, but a search among owners can do with a set for each of them.
+	a := c.noteAbsent(all.coll, r.Collection.Dimension, int64(r.Collection.Embedded))
+	a.searched = c.now()
+	if whole := c.loads[all]; whole != nil {
+		whole.searched = a.searched
+	}
+	c.noteFileWork() // for bringBack
+	// Until the whole collection is back, a search among owners can do with a set for each of them.
 	snapshot := &Snapshot{}
 	var missing []missingSet
 	for i, o := range r.Owners {
@@ -387,7 +402,7 @@ func (c *Cache) find(r Request) (*Snapshot, []*load, error) {
 	if c.ctx.Err() != nil {
 		return nil, nil, ErrClosed
 	}
-	loads := c.chooseLoads(missing, r)
+	loads := c.chooseLoads(a, missing, r)
 	if loads == nil {
 		return nil, nil, nil
 	}
@@ -416,7 +431,7 @@ func (c *Cache) snapshotOf(set *cachedSet, r Request) *Snapshot {
 		c.maintainIndex(set, true)
 		scope.Index = set.index
 	}
-	if chunk, _ := set.NextSpilled(); chunk != nil && set.pagingIn == nil {
+	if set.SpilledChunks() > 0 && set.state != pagingIn {
 		c.diskSearches.Add(1)
 	}
 	return &Snapshot{Scopes: []vector.Scope{scope}, Owners: set.owners}
