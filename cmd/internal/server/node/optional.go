@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -26,6 +27,8 @@ var _ interface {
 	DefaultQuota() *command.Quota
 	FormatLevel() uint32
 	RequireLevel(ctx context.Context, level uint32) error
+	Staleness() time.Duration
+	MajorityTime() time.Time
 } = (*backend)(nil)
 
 // The optional methods of httpapi.Admin.
