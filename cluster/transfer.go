@@ -32,7 +32,13 @@ func (m *membership) successors(to string) ([]raft.Server, error) {
 	return []raft.Server{s}, nil
 }
 
-var errNoSuccessor = refused("no other voter answers: the leadership stays here")
+// noSuccessor returns the refusal of a transfer for which none of these voters is available.
+func noSuccessor(voters []raft.Server) error {
+	if len(voters) == 1 {
+		return refused("node %s doesn't answer, or can't lead now: the leadership stays here", voters[0].ID)
+	}
+	return refused("no other voter answers: the leadership stays here")
+}
 
 // transferWhenCaughtUp is transfer for an operator's request, which can wait. The library only checks that the
 // successor has the log, but a leader takes no writes until it has also applied it.
@@ -58,7 +64,7 @@ func (m *membership) awaitCatchUp(ctx context.Context, voters []raft.Server) err
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithDeadline(ctx, deadline.Add(-min(time.Until(deadline)/2, m.o.ElectionTimeout)))
 	defer cancel()
-	failure := errNoSuccessor
+	var behind error
 	var roundBegan time.Time
 	var target uint64
 	for {
@@ -73,12 +79,15 @@ func (m *membership) awaitCatchUp(ctx context.Context, voters []raft.Server) err
 			if p.Applied >= target && !p.Restoring {
 				return nil
 			}
-			failure = refused("node %s is behind, and writes would stop until it has caught up: it has applied entry %d "+
+			behind = refused("node %s is behind, and writes would stop until it has caught up: it has applied entry %d "+
 				"of %d. The leadership stays here. Try again later, or allow the request more time", id, p.Applied, target)
 		}
 		// Wait only if a voter has answered at all. One that is behind may be too busy to answer each time.
-		if failure == errNoSuccessor || !contract.Pause(ctx, transferPoll) {
-			return failure
+		if behind == nil {
+			return noSuccessor(voters)
+		}
+		if !contract.Pause(ctx, transferPoll) {
+			return behind
 		}
 		if err := m.ready(); err != nil {
 			return err
@@ -105,7 +114,7 @@ func (m *membership) transfer(ctx context.Context, to string) error {
 		}
 	}
 	if best == nil {
-		return errNoSuccessor
+		return noSuccessor(voters)
 	}
 	if err := wait(ctx, m.replica.raft.Load().LeadershipTransferToServer(best.ID, best.Address)); err != nil {
 		if ctx.Err() != nil {

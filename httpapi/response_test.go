@@ -1,9 +1,13 @@
 package httpapi
 
 import (
+	"bufio"
 	"context"
+	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptrace"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,4 +102,36 @@ func TestAnImportWaitsUntilANewLeaderIsReady(t *testing.T) {
 	}
 	n.want(t, http.StatusOK, nil, http.MethodPost, "/v1/collections/c/import", `{"id":"d","content":"x"}`,
 		"Content-Type", wire.TypeNDJSON)
+}
+
+// A load balancer has passed the connection on, and the request follows only after the node has begun to stop.
+//
+//test:timed
+func TestAStoppingNodeAnswersTheFirstRequestOfAConnection(t *testing.T) {
+	n := startNode(t, nil)
+	addr := strings.TrimPrefix(n.url, "http://")
+	conn, err := net.Dial("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	n.want(t, http.StatusOK, nil, http.MethodGet, "/livez", "") // connections are accepted in their order
+	stopped := make(chan error, 1)
+	go func() { stopped <- n.server.transport.Shutdown(t.Context()) }()
+	for {
+		later, err := net.Dial("tcp", addr)
+		if err != nil {
+			break
+		}
+		_ = later.Close()
+	}
+	fmt.Fprintf(conn, "GET /livez HTTP/1.1\r\nHost: %s\r\n\r\n", addr)
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = response.Body.Close()
+	if err := <-stopped; err != nil || response.StatusCode != http.StatusOK {
+		t.Errorf("status %d; the stop: %v", response.StatusCode, err)
+	}
 }

@@ -37,6 +37,8 @@ const (
 	// responseGrace is the time that a response has to reach the client after the
 	// request's deadline. A client that doesn't read is cut off then.
 	responseGrace = 30 * time.Second
+	// firstRequestWait is how long a stopping server waits for the first requests of the connections it has accepted.
+	firstRequestWait = time.Second
 	// MinRetryAfter is the shortest time after which a refused client should try again.
 	MinRetryAfter = time.Second
 )
@@ -67,6 +69,10 @@ type Server struct {
 	http *http.Server
 	// conns counts the open connections.
 	conns atomic.Int64
+	// unused has the connections that haven't begun a request yet.
+	unused sync.Map
+	// stopAccepting is set by Serve. It closes the listener, and waits until Serve has returned.
+	stopAccepting atomic.Pointer[func()]
 	// recent tells whether a single connection has had all recent responses.
 	recent streak
 	// reserved bounds the clients' requests on reserved connections. It leaves half of these to operators.
@@ -119,21 +125,64 @@ func (s *Server) Serve(l net.Listener) error {
 	if s.http.TLSConfig != nil {
 		serve = func(l net.Listener) error { return s.http.ServeTLS(l, "", "") }
 	}
-	err := serve(headerListener{netutil.LimitListener(l, s.opts.MaxConnections), s.longHeaders})
-	if errors.Is(err, http.ErrServerClosed) {
+	l = netutil.LimitListener(l, s.opts.MaxConnections)
+	l = onceClosed{l, sync.OnceValue(l.Close)} // Shutdown closes it, and net/http does so again
+	var stopping atomic.Bool
+	returned := make(chan struct{})
+	defer close(returned)
+	s.stopAccepting.Store(new(func() {
+		stopping.Store(true)
+		_ = l.Close() // nothing is left to do if that fails
+		<-returned
+	}))
+	err := serve(headerListener{l, s.longHeaders})
+	if errors.Is(err, http.ErrServerClosed) || stopping.Load() {
 		return nil
 	}
 	return fmt.Errorf("httpapi: serve %s: %w", l.Addr(), err)
 }
 
+type onceClosed struct {
+	net.Listener
+	close func() error
+}
+
+func (l onceClosed) Close() error { return l.close() }
+
 // Shutdown stops accepting connections, and waits
 // for the requests in progress until ctx ends. Then it cuts them off.
 func (s *Server) Shutdown(ctx context.Context) error {
+	if stop := s.stopAccepting.Load(); stop != nil {
+		(*stop)()
+	}
+	s.awaitFirstRequests(ctx)
 	err := s.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("httpapi: requests are cut off: %w", err), s.http.Close())
 	}
 	return err
+}
+
+// awaitFirstRequests waits a short time until each accepted connection has begun a request. Once net/http shuts down,
+// it drops a request that it reads without a response. A load balancer has passed that connection on already, and
+// can't send it to another node.
+func (s *Server) awaitFirstRequests(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, firstRequestWait)
+	defer cancel()
+	for waited := false; ; waited = true {
+		found := false
+		for range s.unused.Range {
+			found = true
+			break
+		}
+		if !found && !waited {
+			return
+		}
+		// Pause once more after the last one, because net/http reports a request just before it checks for a shutdown.
+		if !contract.Pause(ctx, firstRequestWait/100) || !found {
+			return
+		}
+	}
 }
 
 // connContext dates a connection, and marks it if it was opened when only reserved ones were left.
@@ -149,6 +198,11 @@ func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context
 // connContext, so a connection does not count itself there.
 func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	trackHeader(conn, state)
+	if state == http.StateNew {
+		s.unused.Store(conn, nil)
+	} else if state != http.StateIdle {
+		s.unused.Delete(conn)
+	}
 	switch state {
 	case http.StateIdle:
 		if s.recent.add(conn) < aloneAfter {
