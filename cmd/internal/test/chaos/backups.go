@@ -87,7 +87,7 @@ func (r *shardRun) command(program string, args ...string) []byte {
 	binary := proctest.Binary(r.tb, "snipdb", "failpoints")
 	if program == "snipctl" {
 		binary = proctest.Binary(r.tb, program)
-		args = append([]string{"--endpoints", strings.Join(proctest.URLs(r.nodes), ",")}, args...)
+		args = append(connectionFlags(r.cluster, r.nodes), args...)
 	}
 	cmd := exec.CommandContext(ctx, binary, args...)
 	var failure strings.Builder

@@ -28,6 +28,7 @@
 //   - shards.go, shards_operators.go: a run with several shards, and its own faults.
 //   - illrun.go, illnesses.go, illusers.go: a run with default settings in which one node at a time is ill.
 //   - network.go, proxy.go, clusternetwork.go, dialer.go: the proxies that cut and slow the links between nodes.
+//   - balancer.go, escape.go: the load balancer, and the check that its clients get away from a node that is cut off.
 //   - verify.go runs the checkers in book.go, hashes.go, logs.go, terms.go, floors.go and resources.go.
 //   - report.go: the figures of a run.
 package chaos

@@ -140,6 +140,14 @@ func (r *Run) set(m Mode, ways ...way) {
 
 var blackhole = Mode{Kind: Blackhole}
 
+// isolate cuts all links of a node. Clients still reach it.
+func (r *Run) isolate(p Planned, n *proctest.Node) {
+	defer r.network.Heal()
+	if err := r.escapes.isolate(n, p.Hold, func() { r.set(blackhole, r.around(n)...) }); err != nil {
+		r.violate("progress", "", "%v", err)
+	}
+}
+
 // cutOneWay cuts one direction between two voters.
 func (r *Run) cutOneWay(p Planned) {
 	order := p.rng().Perm(len(r.voters))
@@ -257,6 +265,9 @@ func (r *Run) addMember(p Planned) {
 		r.set(Mode{Kind: Bandwidth, BytesPerSecond: slowLink}, r.to(r.extra)...)
 		defer r.network.Heal()
 	}
+	// The balancer has the address only during this fault. Other faults run copies of the cluster there.
+	r.balancer.addNode(r.extra)
+	defer r.balancer.remove(r.extra.HTTPAddr)
 	r.start(r.extra)
 	if err := proctest.Until(wholeWait, func() error { return r.hasVote(r.extra.ID) }); err != nil {
 		r.violate("progress", "", "%s was added %v ago: %v", r.extra.ID, wholeWait, err)

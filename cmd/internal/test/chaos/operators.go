@@ -169,6 +169,15 @@ func (r *Run) stop(n *proctest.Node) {
 	r.compareLog(n)
 }
 
+// connectionFlags returns the flags with which snipctl reaches some nodes as an administrator.
+func connectionFlags(c *proctest.Cluster, nodes []*proctest.Node) []string {
+	flags := []string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}
+	if _, token := nodes[0].Credentials(); token != "" {
+		flags = append(flags, "--certs-dir", c.CertsDir(), "--token", token)
+	}
+	return flags
+}
+
 // snipctl runs a command against some nodes.
 func (r *Run) snipctl(nodes []*proctest.Node, args ...string) ([]byte, error) {
 	wait := 2 * wholeWait
@@ -177,11 +186,8 @@ func (r *Run) snipctl(nodes []*proctest.Node, args ...string) ([]byte, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
-	all := []string{"--endpoints", strings.Join(proctest.URLs(nodes), ",")}
-	if _, token := nodes[0].Credentials(); token != "" {
-		all = append(all, "--certs-dir", r.cluster.CertsDir(), "--token", token)
-	}
-	cmd := exec.CommandContext(ctx, proctest.Binary(r.tb, "snipctl"), append(all, args...)...)
+	all := append(connectionFlags(r.cluster, nodes), args...)
+	cmd := exec.CommandContext(ctx, proctest.Binary(r.tb, "snipctl"), all...)
 	var failure strings.Builder
 	cmd.Stderr = &failure
 	out, err := cmd.Output()

@@ -124,6 +124,7 @@ func (r *Run) Report(w io.Writer, took time.Duration) {
 	stats := r.network.Stats()
 	line("connections through the proxies", "%d, %d reset, %.1f MB",
 		stats.Connections, stats.Resets, float64(stats.Bytes)/1e6)
+	line("the balancer", "%v", r.escapes)
 	line("longest time without a writer", "%v, from %.1fs",
 		f.gap.Length().Round(time.Millisecond), time.Duration(f.gap.From).Seconds())
 	for _, name := range slices.Sorted(maps.Keys(f.latencies)) {

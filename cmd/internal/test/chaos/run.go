@@ -77,17 +77,19 @@ func (o Options) isDefaultRound() bool { return o.Duration < time.Minute && len(
 
 // Run is a cluster under load with faults.
 type Run struct {
-	tb      testing.TB
-	o       Options
-	network *clusterNetwork
-	cluster *proctest.Cluster
-	nodes   []*proctest.Node // the voters and the learner
-	voters  []*proctest.Node
-	spared  []*proctest.Node // the nodes that no fault kills during a soak
-	extra   *proctest.Node   // is added and removed by a fault
-	other   *proctest.Node   // a cluster of its own
-	disks   map[string]*proctest.Disk
-	tags    []string
+	tb       testing.TB
+	o        Options
+	network  *clusterNetwork
+	balancer *balancer
+	escapes  *escapes
+	cluster  *proctest.Cluster
+	nodes    []*proctest.Node // the voters and the learner
+	voters   []*proctest.Node
+	spared   []*proctest.Node // the nodes that no fault kills during a soak
+	extra    *proctest.Node   // is added and removed by a fault
+	other    *proctest.Node   // a cluster of its own
+	disks    map[string]*proctest.Disk
+	tags     []string
 
 	load    *workload.Workload
 	verdict *workload.Verdict
@@ -162,16 +164,19 @@ func Start(tb testing.TB, o Options) *Run {
 	r.spared = []*proctest.Node{r.voters[0], learner}
 	r.extra = r.cluster.AddNode("x1")
 	r.other = r.cluster.LoneNode("o1")
+	r.balancer = newBalancer(tb, r.nodes...)
 	tb.Cleanup(r.keep) // runs after the clients' cleanup
 	r.load = workload.New(tb, r.nodes, workload.Options{
 		Seed:     o.Seed,
 		Clients:  clients,
 		Rate:     rate,
+		Balancer: r.balancer.urlLike(learner),
 		Owners:   true,
 		Pictures: o.Keep,
 		Large:    o.large(),
 		Models:   o.changesModel(),
 	})
+	r.escapes = &escapes{balancer: r.balancer, load: r.load}
 	r.fresh = r.freshest()
 	return r
 }

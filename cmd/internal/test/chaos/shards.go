@@ -21,15 +21,17 @@ import (
 
 // shardRun is a cluster of several shards under load, with faults of its own.
 type shardRun struct {
-	tb      testing.TB
-	cluster *proctest.Cluster
-	network *clusterNetwork
-	shards  [][]*proctest.Node // including a shard that is being drained
-	nodes   []*proctest.Node   // of the shards that stay
-	load    *workload.Workload
-	random  *rand.Rand
-	grown   int // number of shards that were added, and then drained or removed
-	overlap int // the most faults while a shard is added, and again while it is drained
+	tb       testing.TB
+	cluster  *proctest.Cluster
+	network  *clusterNetwork
+	balancer *balancer
+	escapes  *escapes
+	shards   [][]*proctest.Node // including a shard that is being drained
+	nodes    []*proctest.Node   // of the shards that stay
+	load     *workload.Workload
+	random   *rand.Rand
+	grown    int // number of shards that were added, and then drained or removed
+	overlap  int // the most faults while a shard is added, and again while it is drained
 }
 
 // shardFault is a kind of fault.
@@ -75,6 +77,7 @@ func runShards(t *testing.T, o Options, n int) {
 	}
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     commonArgs(t, o),
+		TLS:      o.secure(),
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
 		Tags:     []string{"failpoints"},
 	})
@@ -83,11 +86,14 @@ func runShards(t *testing.T, o Options, n int) {
 		r.shards = append(r.shards, r.cluster.AddShard(fmt.Sprint("s", i), 3))
 	}
 	r.nodes = slices.Concat(r.shards...)
+	r.balancer = newBalancer(t, r.nodes...)
 	r.load = workload.New(t, r.nodes, workload.Options{
 		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true, Large: o.large(),
-		Owners: !o.isDefaultRound(), // their load slows migrations down
-		Models: o.changesModel(),
+		Owners:   !o.isDefaultRound(), // their load slows migrations down
+		Models:   o.changesModel(),
+		Balancer: r.balancer.urlLike(r.nodes[0]),
 	})
+	r.escapes = &escapes{balancer: r.balancer, load: r.load}
 	t.Cleanup(func() {
 		if t.Failed() {
 			r.cluster.Keep(o.Keep)
@@ -119,6 +125,7 @@ func runShards(t *testing.T, o Options, n int) {
 		t.Logf("%6d %s", c.Looked, c.What)
 	}
 	t.Logf("%6d resets of feeds", verdict.Resets)
+	t.Logf("TLS and tokens: %v; the balancer: %v", o.secure(), r.escapes)
 	for i, v := range append(verdict.Violations, CheckProved(verdict.Checks, o.Duration)...) {
 		if i < enough {
 			t.Errorf("seed %d: %s", o.Seed, v)
@@ -135,8 +142,12 @@ func (r *shardRun) one(among []*proctest.Node) *proctest.Node {
 	return among[r.random.IntN(len(among))]
 }
 
-// hold lets a fault last up to three seconds.
-func (r *shardRun) hold() { time.Sleep(time.Duration(r.random.IntN(3000)) * time.Millisecond) }
+// holdTime returns how long a fault lasts: up to three seconds.
+func (r *shardRun) holdTime() time.Duration {
+	return time.Duration(r.random.IntN(3000)) * time.Millisecond
+}
+
+func (r *shardRun) hold() { time.Sleep(r.holdTime()) }
 
 func (r *shardRun) crash(nodes ...*proctest.Node) {
 	for _, n := range nodes {
@@ -193,10 +204,19 @@ func (r *shardRun) cutOff() {
 	if r.random.IntN(2) == 0 {
 		n = r.cluster.LeaderOf(nodes)
 	}
-	r.network.isolate(n)
-	r.load.WaitWrites(phaseOps)
-	r.hold()
-	r.network.Heal()
+	defer r.network.Heal()
+	cut := func() {
+		r.network.isolate(n)
+		r.load.WaitWrites(phaseOps)
+	}
+	if len(nodes) == 1 { // the shard is left without a majority, so a client may wait for it wherever it is connected
+		cut()
+		r.hold()
+		return
+	}
+	if err := r.escapes.isolate(n, r.holdTime(), cut); err != nil {
+		r.tb.Errorf("progress: %v", err)
+	}
 }
 
 // cutShard partitions one shard from the other shards.
@@ -235,6 +255,7 @@ func (r *shardRun) growAndDrain() {
 	var added []*proctest.Node
 	r.pageAcross(func() {
 		added = r.cluster.StartShard(name, 1)
+		r.balancer.addNode(added[0])
 		r.awaitWithFaults(name+" has its slots", func() error { return r.cluster.CheckJoined(name) })
 	})
 	r.cluster.WaitReady()
@@ -255,6 +276,7 @@ func (r *shardRun) growAndDrain() {
 	}
 	r.awaitWithFaults(name+" is drained", drained)
 	r.shards = r.shards[:len(r.shards)-1]
+	r.balancer.remove(added[0].HTTPAddr)
 	added[0].Kill()
 }
 

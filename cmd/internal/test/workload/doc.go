@@ -12,6 +12,7 @@
 // # The parts
 //
 //   - workload.go, worker.go, mix.go: the clients, and how often they make which call.
+//   - balanced.go: the clients that have one address, that of a load balancer.
 //   - documents.go, queue.go, others.go, searches.go: the calls. Every written value is unique; values.go encodes
 //     it in documents and decodes it again.
 //   - history.go: the record of each call.

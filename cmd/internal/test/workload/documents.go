@@ -31,15 +31,15 @@ func (w *worker) read(level client.Consistency) {
 // mode decides how a write is sent: with a key, repeated until its outcome is
 // known, or once without a key.
 func (w *worker) mode(o *Op) (context.Context, context.CancelFunc, []client.WriteOption) {
-	o.Keyed = w.rng.IntN(5) > 1
+	o.Keyed = w.rng.IntN(5) > 1 && w.access != Plain
 	if o.Keyed {
-		ctx, cancel := context.WithTimeout(context.Background(), w.load.o.Patience)
+		ctx, cancel := w.callContext(w.load.o.Patience)
 		if w.rng.IntN(2) == 0 {
 			return ctx, cancel, nil
 		}
 		return ctx, cancel, []client.WriteOption{client.OnEndpoint(w.endpoint())}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), plainWait)
+	ctx, cancel := w.callContext(plainWait)
 	return ctx, cancel, []client.WriteOption{client.WithoutIdempotencyKey(), client.OnEndpoint(w.endpoint())}
 }
 

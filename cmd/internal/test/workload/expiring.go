@@ -21,7 +21,7 @@ const (
 func (w *worker) expire() {
 	in := documentOf(w.token())
 	in.ExpiresAt = &wire.Time{Time: time.Now().Add(expireAfter)}
-	ctx, cancel := context.WithTimeout(context.Background(), plainWait)
+	ctx, cancel := w.callContext(plainWait)
 	defer cancel()
 	_, _, err := w.session.CreateDocument(ctx, collExpiring, in,
 		client.WithoutIdempotencyKey(), client.OnEndpoint(w.endpoint()))

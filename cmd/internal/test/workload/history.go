@@ -71,6 +71,7 @@ type Op struct {
 	Client int    `json:"client"`
 	Kind   string `json:"kind"`
 	Key    string `json:"key"`
+	Access Access `json:"access,omitempty"` // of the client
 	// Token is the unique value of a write. A put makes it the title and text
 	// of a document, a patch the title, a snippet the text, an embedding the
 	// model.

@@ -55,7 +55,7 @@ func (w *worker) look(o *Op, do readCall) {
 	w.readAt(levels[w.rng.IntN(len(levels))], o, do)
 }
 
-// readAt makes a read at this level from any node.
+// readAt makes a read at this level from any node, or through the balancer.
 func (w *worker) readAt(level client.Consistency, o *Op, do readCall) {
 	o.Level = level.Level
 	o.BoundMs = level.MaxStaleness.Milliseconds()
@@ -63,7 +63,7 @@ func (w *worker) readAt(level client.Consistency, o *Op, do readCall) {
 	if level.Level != client.LevelSession {
 		opts = append(opts, client.WithConsistency(level)) // else it is the session's own
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), readWait)
+	ctx, cancel := w.callContext(readWait)
 	defer cancel()
 	seen, meta, err := do(ctx, opts)
 	o.Seen = seen
@@ -192,7 +192,7 @@ func (w *worker) importDocuments() {
 	if w.rng.IntN(2) == 0 {
 		opts.Endpoint = w.endpoint()
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), w.load.o.Patience)
+	ctx, cancel := w.callContext(w.load.o.Patience)
 	defer cancel()
 	sum, err := w.client.ImportDocuments(ctx, collImports, slices.Values(docs), opts)
 	for _, o := range ops {

@@ -83,7 +83,7 @@ func (w *worker) trimQueue() {
 		return
 	}
 	o := w.begin(KindPop, q.name)
-	ctx, cancel := context.WithTimeout(context.Background(), plainWait)
+	ctx, cancel := w.callContext(plainWait)
 	defer cancel()
 	meta, err := w.session.DeleteSnippet(ctx, collQueues, q.name, 0,
 		client.WithoutIdempotencyKey(), client.OnEndpoint(w.endpoint()))
@@ -175,7 +175,7 @@ func (w *worker) turnCall() *queueCall {
 }
 
 func (w *worker) sendQueueCall() {
-	ctx, cancel := context.WithTimeout(context.Background(), w.load.o.Patience)
+	ctx, cancel := w.callContext(w.load.o.Patience)
 	defer cancel()
 	w.tryQueueCall(ctx)
 }

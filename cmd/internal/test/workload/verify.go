@@ -54,6 +54,9 @@ func (w *Workload) Verify(nodes ...*proctest.Node) *Verdict {
 		}
 	}
 	w.checkHistory(v, ops, first)
+	if w.o.Balancer != "" {
+		countBalanced(v, ops)
+	}
 	return v
 }
 

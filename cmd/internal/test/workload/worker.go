@@ -1,9 +1,11 @@
 package workload
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +20,7 @@ type worker struct {
 	client  *client.Client
 	session *client.Session
 	rng     *rand.Rand
+	mix     Mix
 	tokens  int
 	// revisions has the newest revision that this client has seen of each document.
 	revisions map[string]uint64
@@ -25,6 +28,11 @@ type worker struct {
 	queue  *queue
 	queues atomic.Int64 // the number of queues so far
 	pair   string       // the name of its pair of documents
+
+	access     Access
+	transport  *http.Transport    // has the connection to the balancer; nil for a direct client
+	cancelCall context.CancelFunc // cancels the current call
+	lastWrite  atomic.Int64       // when the last acknowledged write began
 }
 
 // somePair returns the name of a random client's pair.
@@ -57,11 +65,11 @@ func (w *worker) run() {
 // call makes one call.
 func (w *worker) call() {
 	total := 0
-	for _, c := range w.load.o.Mix {
+	for _, c := range w.mix {
 		total += c.share
 	}
 	at := w.rng.IntN(total)
-	for _, c := range w.load.o.Mix {
+	for _, c := range w.mix {
 		at -= c.share
 		if at < 0 {
 			c.do(w)
@@ -78,7 +86,13 @@ func (w *worker) token() string {
 
 func (w *worker) key() string { return w.load.liveKey(w.rng.IntN(liveKeys)) }
 
-func (w *worker) endpoint() string { return w.load.runningNode(w.rng).URL }
+// endpoint returns the address for a call that goes to one node only.
+func (w *worker) endpoint() string {
+	if w.access != Direct {
+		return w.load.o.Balancer
+	}
+	return w.load.runningNode(w.rng).URL
+}
 
 // runningNode returns a random running node. With a dead one, a call would last until its deadline.
 func (w *Workload) runningNode(rng *rand.Rand) *proctest.Node {
@@ -93,7 +107,7 @@ func (w *Workload) runningNode(rng *rand.Rand) *proctest.Node {
 
 // begin returns the record of a call that starts now.
 func (w *worker) begin(kind, key string) *Op {
-	return &Op{Client: w.id, Kind: kind, Key: key, Call: w.load.History.Now()}
+	return &Op{Client: w.id, Access: w.access, Kind: kind, Key: key, Call: w.load.History.Now()}
 }
 
 // finish records the result of a request.
@@ -134,6 +148,7 @@ func (w *worker) ended(meta client.Meta, err error, ops ...*Op) {
 		}
 		if o.Outcome == OK && !o.IsRead() {
 			w.revisions[o.Key] = max(w.revisions[o.Key], o.Index)
+			w.lastWrite.Store(max(w.lastWrite.Load(), o.Call))
 		}
 	}
 }

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -51,6 +52,9 @@ type Options struct {
 	// searches (models.go). As with Owners, these clients are not part of the history, and the cluster must be healthy
 	// when New is called. The nodes need the flags that ServeModels returns.
 	Models bool
+	// Balancer is the URL of a load balancer in front of the nodes. If it is set, a quarter of the Clients know no other
+	// address (balanced.go).
+	Balancer string
 	// Pictures is a folder for pictures of histories that are not linearizable.
 	Pictures string
 }
@@ -103,20 +107,7 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 	w := &Workload{History: NewHistory(), tb: tb, o: o, nodes: slices.Clone(nodes), stop: make(chan struct{})}
 	w.Admin = w.newClient()
 	for id := range o.Clients {
-		c := w.newClient()
-		w.workers = append(w.workers, &worker{
-			load:      w,
-			id:        id,
-			client:    c,
-			session:   c.NewSession(),
-			rng:       rand.New(rand.NewPCG(o.Seed, uint64(id)+1)),
-			revisions: map[string]uint64{},
-			pair:      fmt.Sprintf("p%d", id),
-		})
-		if o.Shards {
-			w.workers[id].pair = fmt.Sprintf("%s%d", twinPrefix, id)
-		}
-		w.workers[id].beginQueue()
+		w.workers = append(w.workers, w.newWorker(id))
 	}
 	if o.Owners {
 		w.newTenantWriters()
@@ -133,7 +124,30 @@ func New(tb testing.TB, nodes []*proctest.Node, o Options) *Workload {
 	return w
 }
 
-// newClient makes a client that retries until its deadline, without a limit by the retry budget.
+func (w *Workload) newWorker(id int) *worker {
+	w.tb.Helper()
+	one := &worker{
+		load:      w,
+		id:        id,
+		rng:       rand.New(rand.NewPCG(w.o.Seed, uint64(id)+1)),
+		mix:       w.o.Mix,
+		revisions: map[string]uint64{},
+		pair:      fmt.Sprintf("p%d", id),
+	}
+	if w.o.Balancer != "" && id%balancedEvery == balancedEvery-1 {
+		one.client = one.newBalancedClient(w.nodes[0].Credentials())
+	} else {
+		one.client = w.newClient()
+	}
+	one.session = one.client.NewSession()
+	if w.o.Shards {
+		one.pair = fmt.Sprintf("%s%d", twinPrefix, id)
+	}
+	one.beginQueue()
+	return one
+}
+
+// newClient makes a client of all nodes.
 func (w *Workload) newClient() *client.Client {
 	w.tb.Helper()
 	_, token := w.nodes[0].Credentials()
@@ -143,7 +157,12 @@ func (w *Workload) newClient() *client.Client {
 func (w *Workload) newClientWith(token string) *client.Client {
 	w.tb.Helper()
 	roots, _ := w.nodes[0].Credentials()
-	c, err := client.New(proctest.URLs(w.nodes), client.Options{
+	return w.connect(proctest.URLs(w.nodes), clientOptions(roots, token))
+}
+
+// clientOptions make a client retry until its deadline, without a limit by the retry budget.
+func clientOptions(roots *tls.Config, token string) client.Options {
+	return client.Options{
 		TLS:            roots,
 		Token:          token,
 		Timeout:        30 * time.Second,
@@ -154,7 +173,13 @@ func (w *Workload) newClientWith(token string) *client.Client {
 		Budget:         client.RetryBudget{Ratio: 1, Burst: 1e6, PerSecond: 1000},
 		NoDiscovery:    true,
 		OnWarning:      func(string) {}, // nodes that have embedders warn about each collection that uses none
-	})
+	}
+}
+
+// connect makes a client that is closed with the test.
+func (w *Workload) connect(urls []string, options client.Options) *client.Client {
+	w.tb.Helper()
+	c, err := client.New(urls, options)
 	if err != nil {
 		w.tb.Fatal(err)
 	}
@@ -223,6 +248,7 @@ func (w *Workload) Finish(wait time.Duration) {
 	for i := 0; w.o.Large && i < lastWrites && ctx.Err() == nil; i++ {
 		w.workers[0].write(KindPut, false)
 	}
+	w.Reconnect() // Client.Close leaves the connections to the balancer open
 }
 
 // Pause waits for all current calls and blocks new ones until resume.
