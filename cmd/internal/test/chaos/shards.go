@@ -75,9 +75,10 @@ func runShards(t *testing.T, o Options, n int) {
 	if o.Duration < time.Minute {
 		r.overlap = 2 // with 8, the first round alone can take two minutes
 	}
+	secure := o.secure() && !o.isDefaultRound() // so that CI has one run with TLS and one without
 	r.cluster = proctest.Start(t, proctest.Options{
 		Args:     commonArgs(t, o),
-		TLS:      o.secure(),
+		TLS:      secure,
 		NodeArgs: func(n *proctest.Node) []string { return append(r.network.advertise(n), "--shard", "default") },
 		Tags:     []string{"failpoints"},
 	})
@@ -125,7 +126,7 @@ func runShards(t *testing.T, o Options, n int) {
 		t.Logf("%6d %s", c.Looked, c.What)
 	}
 	t.Logf("%6d resets of feeds", verdict.Resets)
-	t.Logf("TLS and tokens: %v; the balancer: %v", o.secure(), r.escapes)
+	t.Logf("TLS and tokens: %v; the balancer: %v", secure, r.escapes)
 	for i, v := range append(verdict.Violations, CheckProved(verdict.Checks, o.Duration)...) {
 		if i < enough {
 			t.Errorf("seed %d: %s", o.Seed, v)
