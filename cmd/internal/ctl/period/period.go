@@ -45,7 +45,7 @@ var calendarLayouts = []struct {
 func Parse(text string, now time.Time) (Period, error) { return parser{now: now.UTC()}.parse(text) }
 
 // ParseLocal is Parse with the days of now's location. An age of whole days, such as "3 days ago", stands for that
-// calendar day, because a search that has the user's time gives the period sharp edges.
+// calendar day, because a search that has the user's time gives the period sharp edges. An age in hours stays exact.
 func ParseLocal(text string, now time.Time) (Period, error) {
 	return parser{now: now, agesAreDays: true}.parse(text)
 }
@@ -95,21 +95,24 @@ func (r parser) parseOne(text string) (Period, bool) {
 	}
 	for _, prefix := range []string{"last ", "past "} {
 		if rest, found := strings.CutPrefix(text, prefix); found {
-			age, ok := ParseAge(rest)
-			return Period{r.ago(age).Start, r.now}, ok
+			then, ok := r.parseAgo(rest)
+			return Period{then.Start, r.now}, ok
 		}
 	}
-	age, ok := ParseAge(strings.TrimSuffix(text, " ago"))
-	return r.ago(age), ok
+	return r.parseAgo(strings.TrimSuffix(text, " ago"))
 }
 
-// ago returns the instant or the day that an age stands for.
-func (r parser) ago(age time.Duration) Period {
+// parseAgo returns the instant or the day that an age in lower case stands for.
+func (r parser) parseAgo(text string) (Period, bool) {
 	const day = 24 * time.Hour
-	if r.agesAreDays && age%day == 0 {
-		return r.daysAgo(int(age / day))
+	age, ok := ParseAge(text)
+	// The unit matters too, because "the last 24 hours" don't begin at midnight.
+	match := agePattern.FindStringSubmatch(strings.TrimSpace(text))
+	countsDays := match != nil && ageUnits[match[2]] >= day.Hours()
+	if r.agesAreDays && countsDays && age%day == 0 {
+		return r.daysAgo(int(age / day)), ok
 	}
-	return Period{r.now.Add(-age), r.now.Add(-age)}
+	return Period{r.now.Add(-age), r.now.Add(-age)}, ok
 }
 
 // daysAgo returns the calendar day that is so many days before today.
