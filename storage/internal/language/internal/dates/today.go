@@ -9,8 +9,14 @@ import (
 // firstMorningHour ends the night. Until then, a user who is still awake may count from the day before.
 const firstMorningHour = 4
 
-// pastTenseWords show by themselves that a question is about the past.
-var pastTenseWords = strings.Fields("did didn was were happened earlier")
+var (
+	// pastTenseWords show by themselves that a question is about the past.
+	pastTenseWords = strings.Fields("did didn was were happened earlier")
+	// irregularPastVerbs are common past forms without "ed". They leave out those that may also be about the present,
+	// such as "read", "got" and "had".
+	irregularPastVerbs = strings.Fields("ate bought brought chose found gave made met said saw sent spoke told took " +
+		"went wrote")
+)
 
 // Local is Past for a user whose time of day is known. clock, read in UTC, shows the user's wall-clock time.
 //
@@ -84,11 +90,11 @@ func (t *text) present(now time.Time) (list []Date, words string) {
 // hasPastTense reports whether a text has a common sign of the English past tense or present perfect.
 func (t *text) hasPastTense() bool {
 	for i, key := range t.keys {
-		isPerfect := key == "have" && t.isAny(i+1, "i", "we", "you")
+		isPerfect := key == "have" && t.isAny(i+1, "i", "we", "you") && t.key(i+2) != "got" // "have got" is "have"
 		// Only the word after a pronoun is surely a verb: "red" and "tired" end in "ed" too.
 		isVerb := t.isAny(i-1, "i", "we", "you", "who")
 		isRegular := strings.HasSuffix(key, "ed") && !t.isAny(i, "need", "feed", "proceed")
-		isPastVerb := isVerb && (isRegular || t.isAny(i, "said", "told"))
+		isPastVerb := isVerb && (isRegular || t.isAny(i, irregularPastVerbs...))
 		if isPerfect || isPastVerb || slices.Contains(pastTenseWords, key) {
 			return true
 		}

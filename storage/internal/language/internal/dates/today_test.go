@@ -16,6 +16,7 @@ func TestLocal(t *testing.T) {
 		{afternoon, "2026-04-01 2026-04-02", []string{
 			"What did we decide today?", "Who called this morning?", "What have we agreed on this afternoon?",
 			"Repeat what I said today", "Today's meeting: what was decided?", "the link from earlier today",
+			"Remind me what we chose today", "the link you sent me this morning", "Summarize what we spoke about today",
 		}},
 		{afternoon, "2026-03-31 2026-04-01", []string{"What did we decide yesterday?", "What happened last night?"}},
 		{afternoon, "2026-03-30 2026-04-02", []string{"What did we decide this week?"}},
@@ -23,6 +24,7 @@ func TestLocal(t *testing.T) {
 			"What should I cook today?", "Do I need a coat this evening?", "Which red wine goes with fish tonight?",
 			"What did I plan for today?", "What happened a year ago today?", "What did we decide before today?",
 			"What did we eat on the last night?", `What did "today" mean?`, "Who was on Today?", "What did we decide?",
+			"What have I got today?", "Have you got a recipe for me tonight?", "Is the shop made for kids open today?",
 		}},
 		{night, "2026-03-30 2026-04-01", []string{"What did we decide yesterday?"}},
 		{night, "2026-03-31 2026-04-02", []string{"What did we decide today?", "What did we decide tonight?"}},
