@@ -205,7 +205,7 @@ func (u *Understanding) Ranks() bool { return u.hasSpeaker || u.hasDates || u.tw
 // NeedsRelevance reports whether the ranking may ask for the relevance of a hit with some traits.
 func (u *Understanding) NeedsRelevance(t Traits) bool {
 	if u.hasDates {
-		return true // see isAnswered
+		return true // see isAnswered and Ranking.floor
 	}
 	// A statement is compared with the hits that keep their scores. The remaining turns of others are just demoted.
 	justDemoted := t&ByOther != 0 && t&Statement == 0
