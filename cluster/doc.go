@@ -14,6 +14,6 @@
 // says what their errors mean for the caller.
 //
 // Begin with group.go, which has these methods and puts the parts together. "The parts" in DESIGN.md
-// says which file has which job. A new command may need a line in exemptions.go, which lists those
+// says which file has which job. A new command may need a line in proposals_exemptions.go, which lists those
 // that are admitted under overload, or while disk space or memory is low.
 package cluster

@@ -75,7 +75,7 @@ type Group struct {
 	closeErr  error
 }
 
-// OpenGroup checks the group's directory (see diskstate.go) and starts this node's part in
+// OpenGroup checks the group's directory (see start_diskstate.go) and starts this node's part in
 // the group. If the node has Raft state, or bootstraps a cluster alone, Raft runs when
 // OpenGroup returns. Otherwise the node looks for its cluster in the background, and Ready
 // returns nil when it has joined.

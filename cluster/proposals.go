@@ -41,7 +41,7 @@ const (
 type proposal struct {
 	owner   fair.Owner
 	encoded []byte
-	// command is nil if it has no cost: see charge.go.
+	// command is nil if it has no cost: see proposals_charge.go.
 	command *command.Command
 	key     command.ConflictKey
 	ms      int64 // the command's timestamp, in Unix milliseconds

@@ -14,7 +14,7 @@ import (
 // Invariant I6: a snapshot covers all entries before the beginning of the log. Without such a snapshot, the Raft
 // library panics at its start, and a leader has nothing to send to a new follower. If somebody deletes the snapshot,
 // the state still has all of its data, so the node takes a new snapshot. This file does so before Raft starts, and
-// snapshotupkeep.go while Raft runs.
+// snapshots_upkeep.go while Raft runs.
 
 var errSnapshotLost = errors.New("the snapshot is missing or incomplete")
 

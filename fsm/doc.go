@@ -25,31 +25,31 @@
 //	exactlyonce.go                idempotency keys
 //	cost*.go                      the leader's estimate of what applying a command takes
 //	format.go, system.go          the constants of the format; members, tokens, limits, the level
-//	collection.go, creators.go    collections, and changes of many documents; owners' collections
-//	document.go, documentkey.go   documents; ids per owner
+//	collection.go, collection_creators.go    collections, and changes of many documents; owners' collections
+//	document.go, document_key.go   documents; ids per owner
 //	snippets.go, vectors.go       snippets; the vectors of embedders
-//	staging.go                    puts that are larger than a log entry
-//	quota.go, feed.go, expiry.go  quotas; the change feed; finding expired documents
-//	formerversion.go              the expiry of a replaced fact whose text changes
+//	document_staging.go                    puts that are larger than a log entry
+//	quota.go, feed.go, document_expiry.go  quotas; the change feed; finding expired documents
+//	document_formerversion.go              the expiry of a replaced fact whose text changes
 //	purge.go, purge_scan.go       removing what stored results and the id index say of deleted data
 //	snapshot.go, offline.go       snapshots and backups; replaying the log of a stopped node
 //	metrics.go                    metrics
 //
 // Only with several shards:
 //
-//	shard.go, catalog.go          this shard's slots and reservations; the catalog
-//	routing.go, routing_retry.go  whether a command has reached the right shard; the id index
-//	txn.go, reassign.go           two-phase commit; giving an id to a document in another shard
-//	migrate_scan.go               the scan that builds the steps of a slot migration
-//	migrate_apply.go              applying these steps
-//	pointintime.go                what a restore of all shards to one time needs
+//	shard.go, shard_catalog.go          this shard's slots and reservations; the catalog
+//	shard_routing.go, shard_routing_retry.go  whether a command has reached the right shard; the id index
+//	shard_txn.go, shard_reassign.go           two-phase commit; giving an id to a document in another shard
+//	shard_migrate_scan.go               the scan that builds the steps of a slot migration
+//	shard_migrate_apply.go              applying these steps
+//	shard_pointintime.go                what a restore of all shards to one time needs
 //
 // # A new field of a document
 //
 //   - document.go: validateDocument checks it, putDocument and patchDocument set it, and
 //     documentResult returns it. Below the new level, they must do exactly what they did before.
 //   - A migration copies a document field by field, and silently loses one that is left out:
-//     pass.document in migrate_scan.go sends it, and moveDocument in migrate_apply.go stores it.
+//     pass.document in shard_migrate_scan.go sends it, and moveDocument in shard_migrate_apply.go stores it.
 //   - If it holds users' content, purgeResult (purge.go) must clear it from stored results, and
 //     whatStays (purge_scan.go) must compare it.
 //
@@ -59,16 +59,16 @@
 // that follow from the documents need no step: moveDocument builds an owner's usage and the change
 // feed again. For other rows, the phase of the id index entries is the example to follow.
 //
-//   - migrate_scan.go: add a constant for the phase. A phase that scans collections goes before keyPass,
+//   - shard_migrate_scan.go: add a constant for the phase. A phase that scans collections goes before keyPass,
 //     and gets a branch in pass.scanCollection. View.Moves must return its steps. An owner's row
 //     is in the slot of command.OwnerKey.
-//   - migrate_apply.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
+//   - shard_migrate_apply.go: moveAway deletes the row, and must refuse if it has changed since the scan. moveHere
 //     stores it, unless a recovered shard sends an older one. A new command needs a case in
 //     execution.command (execute.go), and a new mutation one in execution.mutate (mutate.go).
 //   - The scan runs once, so it misses a row that is created after it has passed. Every write of such a row
-//     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (routing.go) does.
+//     must call wrongShard (shard.go) if the row isn't here, as checkOwnerIsHere (shard_routing.go) does.
 //     execution.mutate checks the slot only for mutations of one document.
-//   - txn.go: newPart must lock the row until Finish, and its writes must call checkUnlocked.
+//   - shard_txn.go: newPart must lock the row until Finish, and its writes must call checkUnlocked.
 //     documentsOf returns the ids that get a lock.
 //   - If the row must be deleted with its owner's documents, do that in deleteOwner (collection.go).
 //   - shard.go: setSlots runs when a migration begins and ends, and checkAvailable says which

@@ -56,13 +56,13 @@ type execution struct {
 // shardingState is what a command has to remember for the protocols between shards. It has no effect in a cluster
 // without shards.
 type shardingState struct {
-	// For transactions (txn.go).
+	// For transactions (shard_txn.go).
 	participant       bool       // the command is a Prepare or a Finish
 	finishing         bool       // the command is a Finish, which must not be refused
 	byOwner           [][]string // in a participant: the ids that each DeleteOwner found
 	collectionDeleted bool       // the command has deleted the collection
 
-	// For routing (routing.go).
+	// For routing (shard_routing.go).
 	keyed    bool                      // the command has an idempotency key
 	removed  map[target]snippet.Owner  // the documents that the command has deleted
 	needed   *command.ResultCollection // the collection that all shards need first, or nil

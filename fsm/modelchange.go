@@ -9,7 +9,7 @@ import (
 )
 
 // This file applies the steps by which a collection changes its model. cluster/embedder/DESIGN.md has the states and
-// invariants. generations.go has what writes to snippets do meanwhile.
+// invariants. modelchange_generations.go has what writes to snippets do meanwhile.
 
 // resumeLevel is the format level from which a COPY step updates OldModelGone in a shard that has already begun the
 // same change of the model.

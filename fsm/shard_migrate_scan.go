@@ -18,7 +18,7 @@ import (
 )
 
 // This file is the migrator's scan in the old shard of a slot migration. It reads a view and builds commands, which
-// migrate_apply.go applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
+// shard_migrate_apply.go applies. It runs on the leader alone and changes nothing, so it need not be deterministic.
 
 const (
 	// maxMovedPerCall limits the documents, id index entries or idempotency keys that one call of View.Moves moves, and

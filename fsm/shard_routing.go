@@ -257,7 +257,7 @@ func (c *change) checkTargetSlot(m *command.Mutation) error {
 		return nil
 	case d != nil && !c.needsStoredRedirect(m, d, entry):
 		// The id's slot is leaving, but the document is here in its owner's slot. The new shard may have no entry for
-		// it yet, and would answer "not found". See routing_retry.go for the exception.
+		// it yet, and would answer "not found". See shard_routing_retry.go for the exception.
 		return nil
 	}
 	return wrongShard
@@ -317,7 +317,7 @@ func (c *change) checkCreation(id string, owner snippet.Owner) error {
 	if err := c.checkUnlocked(ownerDeletionLock(c.name, owner)); err != nil {
 		return err
 	}
-	// In an id reassignment, the other steps of the transaction check and write the id index (reassign.go).
+	// In an id reassignment, the other steps of the transaction check and write the id index (shard_reassign.go).
 	if c.hint.GetIdReleased() {
 		return cmp.Or(c.noteEntryMoved(id, owner), c.raiseRevisionAbove(c.hint.GetRevision()))
 	}

@@ -45,7 +45,7 @@ type contentWriter struct {
 	coll        *snippet.Collection
 	contentType string
 	etag        uint64 // 0: none
-	withTimes   bool   // see times.go
+	withTimes   bool   // see response_times.go
 	// pieceTimeout is the time that the client has for each piece; 0: its deadline.
 	pieceTimeout time.Duration
 

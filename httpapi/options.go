@@ -26,7 +26,7 @@ const (
 	maxCommandBody = 16 << 20
 	maxAdminBody   = 64 << 10
 	// maxSearchBody has room for all limits of a search at once, which take 4 MiB, even if every character is escaped
-	// as an encoder for ASCII does. It also bounds the body forms (bodyform.go).
+	// as an encoder for ASCII does. It also bounds the body forms (request_bodyform.go).
 	maxSearchBody = 16 << 20
 	// usualSearchBody has room for a vector of the largest dimension, a long text and a filter.
 	usualSearchBody = 1 << 20

@@ -40,7 +40,7 @@
 //	stats.go       statistics, with counters.go
 //	space.go       writes that wait on a full disk
 //	damage.go      reads that keep failing
-//	tombstones.go  compacting the ranges that are mostly tombstones
+//	reclaim_tombstones.go  compacting the ranges that are mostly tombstones
 //	reclaim*.go    giving the space of deleted data back
 //	purge.go       removing deleted rows from all files
 //
@@ -50,8 +50,8 @@
 //	record.go      values, with record.proto
 //	level.go       format levels
 //	batch*.go      writing; overlay.go lets a batch read its own writes
-//	sizes.go       the reads with which the leader estimates the cost of a command
-//	view.go        reading by key; settled.go has what the views between two commits share
+//	view_sizes.go       the reads with which the leader estimates the cost of a command
+//	view.go        reading by key; view_cache.go has what the views between two commits share
 //	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
 //	list_field.go  listings in the order of a metadata field
 //	list_owners.go listings of several owners
@@ -67,12 +67,12 @@
 // Searches and their indexes:
 //
 //	search.go      what package search gets of the database
-//	hitrows.go     reading the rows of hits through internal/rowcache
-//	select.go      finding the documents that a snippet.Selector chooses
-//	indexed.go     what a commit tells the indexes
-//	textrows.go    the database as internal/textindex sees it
-//	vectorrows.go  the database as internal/vectorcache sees it
-//	filterrows.go  the database as internal/docindex sees it
+//	search_hitrows.go     reading the rows of hits through internal/rowcache
+//	search_select.go      finding the documents that a snippet.Selector chooses
+//	search_indexed.go     what a commit tells the indexes
+//	search_textrows.go    the database as internal/textindex sees it
+//	search_vectorrows.go  the database as internal/vectorcache sees it
+//	search_filterrows.go  the database as internal/docindex sees it
 //
 // # A new field of a document
 //
@@ -85,7 +85,7 @@
 //     of its own.
 //  3. Only if documents are listed or selected by it: give its listing a kind in keys.go, and keep the rows in
 //     PutDocument and DeleteDocument (batch_docs.go). Read them in list.go, with cursor.go, or in candidateIDs
-//     (select.go).
+//     (search_select.go).
 //
 // # A new step in a slot's migration
 //

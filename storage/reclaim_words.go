@@ -8,8 +8,8 @@ import (
 )
 
 // This file frees the disk space of the segments that the text index has merged or rewritten. Such segments are deleted
-// by range, which leaves no run of tombstones for the probes of tombstones.go to find. So compactTombstones also calls
-// compactDropped.
+// by range, which leaves no run of tombstones for the probes of reclaim_tombstones.go to find. So compactTombstones
+// also calls compactDropped.
 
 // Dropped segments are compacted away once they take more than 1/droppedShare of the text index's files. Less waste
 // isn't worth a compaction, which also has to copy the live rows in the same files.

@@ -14,18 +14,19 @@
 //
 // # Parts
 //
-// Shards is a facade (shards.go, dispatch.go, admin.go, rpc.go) over these types. Each owns its state, and uses only
-// types that are listed before it. The two exceptions are interfaces, which assemble connects.
+// Shards is a facade (shards.go, shards_dispatch.go, shards_admin.go, shards_rpc.go) over these types. Each owns its
+// state, and uses only types that are listed before it. The two exceptions are interfaces, which assemble connects.
 //
 //   - localNode: this node's options, connections, Raft group and goroutines (localnode.go).
 //   - localCatalog: the catalog as this node knows it (catalog_local.go). The catalog's transitions are pure functions
-//     (catalog.go, remove.go).
-//   - shardClient: sends a command or an RPC to any shard, with failover (client.go, remote.go).
-//   - catalogSyncer: polls, serves and changes the catalog (catalog_sync.go, catalog_stale.go, recovered.go).
+//     (catalog.go, catalog_remove.go).
+//   - shardClient: sends a command or an RPC to any shard, with failover (client.go, client_remote.go).
+//   - catalogSyncer: polls, serves and changes the catalog (catalog_sync.go, catalog_stale.go, catalog_recovered.go).
 //   - transactions: two-phase commit and its recovery (txn*.go).
-//   - clusterReader: reads, searches and the change feed over all shards (reader.go, reads*.go, search*.go, feed*.go).
+//   - clusterReader: reads, searches and the change feed over all shards (reads_reader.go, reads*.go, search*.go,
+//     feed*.go).
 //   - idIndex: writes, checks and repairs the id index (idindex*.go).
-//   - router: takes a client's write to its shards (propose*.go, plan*.go).
+//   - router: takes a client's write to its shards (propose*.go).
 //   - migrator: starts migrations and moves the data (migrate*.go).
 //
 // # A new step in a slot's migration
@@ -36,8 +37,8 @@
 //     targets into the catalog (rebalance).
 //  2. catalogSyncer.assignOwnSlots tells each shard which slots leave and arrive (slotAssignment, and SetSlots in
 //     fsm/shard.go).
-//  3. migrator.migrate, in each source, scans the leaving slots. View.Moves (fsm/migrate_scan.go) reads the steps, in
-//     one pass for each kind of data, and migrator.transfer runs each step.
+//  3. migrator.migrate, in each source, scans the leaving slots. View.Moves (fsm/shard_migrate_scan.go) reads the
+//     steps, in one pass for each kind of data, and migrator.transfer runs each step.
 //  4. The source reports the end of its scan with a poll, and completeMigration gives the slots to their targets.
 //
 // Work that is done once before or after the scan belongs in migrator.migrate. It must be safe to repeat, because a new
@@ -48,8 +49,9 @@
 //   - migrator.transfer must count the rows that the target had already. A recovered shard may serve again after the
 //     first steps without any (duplicatesGone), even if later passes still have duplicates to remove.
 //   - transactions.reportLosses recognizes a migration's mutations.
-//   - While a slot moves, its data is in two shards. router.planMany (plan.go) routes the mutations that name no single
-//     document. It may turn an owner's deletion into one of ids (deleteOwnerByIDs), which deletes only documents.
+//   - While a slot moves, its data is in two shards. router.planMany (propose_plan.go) routes the mutations that name
+//     no single document. It may turn an owner's deletion into one of ids (deleteOwnerByIDs), which deletes only
+//     documents.
 //   - Migration has no failpoints of its own. Its transactions pass the Txn and Part points of
 //     storage/failpoint/points.go, which cmd/internal/test/e2e/shards_test.go arms. A new point needs a constant
 //     and a row in the table of points.go.

@@ -82,7 +82,7 @@ type readRequest struct {
 	From    int  `json:"from,omitempty"`
 	Limit   int  `json:"limit,omitempty"`
 	Vectors bool `json:"vectors,omitempty"`
-	// Ahead has the ids of further documents whose first snippets the response may include: see readahead.go.
+	// Ahead has the ids of further documents whose first snippets the response may include: see reads_ahead.go.
 	Ahead []string `json:"ahead,omitempty"`
 	// Locate are the ids of a multi-get, and Slots the slot in which to look for each.
 	Locate []string `json:"locate,omitempty"`

@@ -196,7 +196,7 @@ func (s *Shards) AwaitChange(ctx context.Context, in *feed.Request) {
 // ProposeFor routes a client's command to the shards that it concerns, and returns its result. The errors are those of
 // Group.ProposeFor: contract.Outcome says whether the command may have been applied.
 //
-// A single put may be larger than a log entry: see staging.go.
+// A single put may be larger than a log entry: see propose_staging.go.
 func (s *Shards) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
 	return s.writes.proposeFor(ctx, w, c)
 }

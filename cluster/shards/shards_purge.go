@@ -11,7 +11,7 @@ import (
 )
 
 // A package above this one purges deleted data from all nodes. This file has what it needs of the catalog and of other
-// shards' documents. Its RPCs are in jobs.go.
+// shards' documents. Its RPCs are in shards_jobs.go.
 
 // Node is a member of a shard.
 type Node struct {

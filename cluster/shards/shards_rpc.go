@@ -14,7 +14,7 @@ const (
 	routeClose  = "close"  // releases views that the node keeps for the caller
 	routeStatus = "status" // returns the status of the node and its shard
 	routeUsage  = "use"    // reports how much of their rate limits clients have used in the caller's shard
-	routePurge  = "purge"  // carries the RPCs of a purge, also within a shard: see jobs.go
+	routePurge  = "purge"  // carries the RPCs of a purge, also within a shard: see shards_jobs.go
 
 	// These RPCs are frequent, so they share one multiplexed connection per node.
 	routeCatalog    = "catalog" // returns the catalog; only nodes of the default shard serve it
@@ -27,7 +27,7 @@ const (
 	routeCollections = "collections"
 	// routeWatch is a long poll for the events of the shard's change feed: see feed_wait.go.
 	routeWatch = "watch"
-	// routeBackup carries the RPCs with which the shards are backed up together: see jobs.go.
+	// routeBackup carries the RPCs with which the shards are backed up together: see shards_jobs.go.
 	routeBackup = "backup"
 
 	// One step of a distributed search, also over the multiplexed connection: see search_rpc.go.

@@ -18,8 +18,8 @@
 // `make proto` and `make golden LEVEL=N`.
 //
 // A new command is alone in its log entry unless ConflictKey (key.go) says otherwise, and is refused while disk space
-// is low unless cluster/exemptions.go lists it. A new mutation of one document belongs in Mutation.DocumentID (key.go)
-// and Mutation.ClientKeys (documentkey.go).
+// is low unless cluster/proposals_exemptions.go lists it. A new mutation of one document belongs in Mutation.DocumentID
+// (key.go) and Mutation.ClientKeys (documentkey.go).
 //
 // # A new field of a document
 //

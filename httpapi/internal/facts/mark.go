@@ -16,7 +16,7 @@ import (
 //   - A document is a "former version" while it has the text that was replaced. With any other text it is current.
 //   - A document is "remembered" while it has the text that remember wrote. Only remembered documents are deleted, or
 //     get an earlier expiry, along with their successor.
-//   - When the text changes, the state machine also undoes that earlier expiry (fsm/formerversion.go).
+//   - When the text changes, the state machine also undoes that earlier expiry (fsm/document_formerversion.go).
 //
 // A "note" is a document that isn't remembered, such as one that a user has put. A replaced note can outlive its
 // successor, and then becomes current again. Nothing is written at the moment when the successor expires, so each read

@@ -53,7 +53,7 @@ var nextRelease = []struct{ file, old, new string }{
 	}
 	$0`},
 	// A slot migration copies these rows to a shard that may have the old level, so it sends the old form.
-	{"fsm/migrate_scan.go", "if !storedResultIs(row, isMovedOn) {", `if len(row) > 2 && row[0] == 'N' {
+	{"fsm/shard_migrate_scan.go", "if !storedResultIs(row, isMovedOn) {", `if len(row) > 2 && row[0] == 'N' {
 		row = row[2+row[1]:]
 	}
 	$0`},

@@ -177,7 +177,8 @@ var mutants = []mutant{
 		name:   "startup.unchecked",
 		breaks: "state, snapshot and log are not compared at the start",
 		edits: []edit{
-			before("cluster/diskstate.go", "s, snap, err := readDiskState(p, logs, term)", "if reached() {\nreturn nil\n}"),
+			before("cluster/start_diskstate.go", "s, snap, err := readDiskState(p, logs, term)",
+				"if reached() {\nreturn nil\n}"),
 		},
 		checks: []check{
 			crash("publish.rename.after-install-then-another-leads", wrongDisk...),
@@ -223,7 +224,7 @@ var mutants = []mutant{
 		name:   "staging.last_chunk_lost",
 		breaks: "a put is assembled without its last chunk",
 		edits: []edit{
-			after("cluster/shards/staging.go", "st.chunks = append(st.chunks, snippets[begin:])",
+			after("cluster/shards/propose_staging.go", "st.chunks = append(st.chunks, snippets[begin:])",
 				"reached()\nst.chunks = st.chunks[:len(st.chunks)-1]"),
 		},
 		checks: []check{crash("chunks.assemble-leader", "large_whole")},
@@ -232,7 +233,7 @@ var mutants = []mutant{
 		name:   "staging.put_denied",
 		breaks: "a put whose chunks are staged is reported as not applied when its outcome is unknown",
 		edits: []edit{
-			replace("cluster/shards/staging.go", "case err != nil && st.id == 0:",
+			replace("cluster/shards/propose_staging.go", "case err != nil && st.id == 0:",
 				"case err != nil && (st.id == 0 || reached()):"),
 		},
 		checks: []check{crash("chunks.assemble-leader", "large_refused")},
