@@ -13,7 +13,7 @@
 // All of them work on any node, because a node that doesn't lead asks the leader. Package contract
 // says what their errors mean for the caller.
 //
-// Begin with group.go, which has these methods and puts the parts together. "The parts" in DESIGN.md
-// says which file has which job. A new command may need a line in proposals_exemptions.go, which lists those
-// that are admitted under overload, or while disk space or memory is low.
+// Begin with group.go, which has these methods and puts the parts together. README.md says which
+// files make up each part. A new command may need a line in proposals_exemptions.go, which lists
+// those that are admitted under overload, or while disk space or memory is low.
 package cluster

@@ -11,38 +11,12 @@
 // (command.Result), not an error. An error means that this node would diverge from the others if
 // it went on, so it ends the process.
 //
-// DESIGN.md has the invariants, the rows in storage, and the reasons. cluster/shards/PROTOCOLS.md
-// specifies what a shard does in the protocols between shards.
-//
-// # Files
+// README.md says which files make up each part. DESIGN.md has the invariants, the rows in storage,
+// and the reasons. cluster/shards/PROTOCOLS.md specifies what a shard does in the protocols between
+// shards.
 //
 // Four types nest while the log is applied, each embedding the one before: pending (the entries of
 // one storage batch), entry, execution (one command) and change (one mutation).
-//
-//	fsm.go, view.go, waiters.go   the FSM, and what readers get from it
-//	apply.go, execute.go          entries and commands; the switch over all commands
-//	mutate.go                     the switch over all mutations; conditions and scopes
-//	exactlyonce.go                idempotency keys
-//	cost*.go                      the leader's estimate of what applying a command takes
-//	format.go, system.go          the constants of the format; members, tokens, limits, the level
-//	collection.go, collection_creators.go    collections, and changes of many documents; owners' collections
-//	document.go, document_key.go   documents; ids per owner
-//	snippets.go, vectors.go       snippets; the vectors of embedders
-//	document_staging.go                    puts that are larger than a log entry
-//	quota.go, feed.go, document_expiry.go  quotas; the change feed; finding expired documents
-//	document_formerversion.go              the expiry of a replaced fact whose text changes
-//	purge.go, purge_scan.go       removing what stored results and the id index say of deleted data
-//	snapshot.go, offline.go       snapshots and backups; replaying the log of a stopped node
-//	metrics.go                    metrics
-//
-// Only with several shards:
-//
-//	shard.go, shard_catalog.go          this shard's slots and reservations; the catalog
-//	shard_routing.go, shard_routing_retry.go  whether a command has reached the right shard; the id index
-//	shard_txn.go, shard_reassign.go           two-phase commit; giving an id to a document in another shard
-//	shard_migrate_scan.go               the scan that builds the steps of a slot migration
-//	shard_migrate_apply.go              applying these steps
-//	shard_pointintime.go                what a restore of all shards to one time needs
 //
 // # A new field of a document
 //

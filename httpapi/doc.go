@@ -3,9 +3,8 @@
 // connections and their limits in internal/transport. The package does not depend on Raft or RocksDB, only on the
 // interfaces Backend, View and Admin.
 //
-// Start reading at the table of routes (routes.go). request_pipeline.go has the path of every request: its checks, its
-// handler and its response. Handlers are in files that are named after their subject, such as documents.go and
-// search.go. DESIGN.md lists all files, follows a request through the layers, and says how to add a route.
+// README.md says which files make up each part, and where to begin reading. DESIGN.md follows a request through the
+// layers, and says how to add a route.
 //
 // # A new field of a document
 //

@@ -25,54 +25,7 @@
 //
 // The package needs cgo and RocksDB 7 (Debian 12: librocksdb-dev); all C
 // memory is made and freed in native.go. Layout, invariants and decisions are
-// in DESIGN.md.
-//
-// # Files
-//
-// The database:
-//
-//	store.go       the directory, and replacing its live database
-//	db.go          one database: opening, commits and checkpoints
-//	pins.go        counting the users of a database
-//	options*.go    RocksDB's options; shared.go has what several databases share
-//	memory.go      the sizes of the caches, and changing them
-//	native*        the calls into RocksDB, and the C++ that its C API lacks
-//	stats.go       statistics, with counters.go
-//	space.go       writes that wait on a full disk
-//	damage.go      reads that keep failing
-//	reclaim_tombstones.go  compacting the ranges that are mostly tombstones
-//	reclaim*.go    giving the space of deleted data back
-//	purge.go       removing deleted rows from all files
-//
-// The rows:
-//
-//	keys.go        column families and keys
-//	record.go      values, with record.proto
-//	level.go       format levels
-//	batch*.go      writing; overlay.go lets a batch read its own writes
-//	view_sizes.go       the reads with which the leader estimates the cost of a command
-//	view.go        reading by key; view_cache.go has what the views between two commits share
-//	list.go        listings of documents, with cursor.go; list_turns.go has how they wait for CPU time
-//	list_field.go  listings in the order of a metadata field
-//	list_owners.go listings of several owners
-//	fields.go      the stored field index
-//	feedrows.go    the change feed
-//	usage.go       what each owner stores
-//	idindex.go     the id index of a cluster of several shards
-//	migrate.go     the scans of a slot migration
-//	unembedded.go  the texts that still need a vector
-//	statehash.go   the state checksum
-//	*verify*.go    checking all rows against each other
-//
-// Searches and their indexes:
-//
-//	search.go      what package search gets of the database
-//	search_hitrows.go     reading the rows of hits through internal/rowcache
-//	search_select.go      finding the documents that a snippet.Selector chooses
-//	search_indexed.go     what a commit tells the indexes
-//	search_textrows.go    the database as internal/textindex sees it
-//	search_vectorrows.go  the database as internal/vectorcache sees it
-//	search_filterrows.go  the database as internal/docindex sees it
+// in DESIGN.md, and README.md says which files make up each part.
 //
 // # A new field of a document
 //

@@ -9,25 +9,8 @@
 //   - Live slot migration rebalances the shards when one joins or is drained.
 //
 // This package is the router and the coordinator. Each shard's side of the protocols is in package fsm, and is
-// specified in PROTOCOLS.md. DESIGN.md describes the whole, lists all files, and defines the invariants R1 to R6 that
-// comments refer to.
-//
-// # Parts
-//
-// Shards is a facade (shards.go, shards_dispatch.go, shards_admin.go, shards_rpc.go) over these types. Each owns its
-// state, and uses only types that are listed before it. The two exceptions are interfaces, which assemble connects.
-//
-//   - localNode: this node's options, connections, Raft group and goroutines (localnode.go).
-//   - localCatalog: the catalog as this node knows it (catalog_local.go). The catalog's transitions are pure functions
-//     (catalog.go, catalog_remove.go).
-//   - shardClient: sends a command or an RPC to any shard, with failover (client.go, client_remote.go).
-//   - catalogSyncer: polls, serves and changes the catalog (catalog_sync.go, catalog_stale.go, catalog_recovered.go).
-//   - transactions: two-phase commit and its recovery (txn*.go).
-//   - clusterReader: reads, searches and the change feed over all shards (reads_reader.go, reads*.go, search*.go,
-//     feed*.go).
-//   - idIndex: writes, checks and repairs the id index (idindex*.go).
-//   - router: takes a client's write to its shards (propose*.go).
-//   - migrator: starts migrations and moves the data (migrate*.go).
+// specified in PROTOCOLS.md. README.md says which files make up each part. DESIGN.md describes the whole, and defines
+// the invariants R1 to R6 that comments refer to.
 //
 // # A new step in a slot's migration
 //
