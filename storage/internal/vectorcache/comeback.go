@@ -123,10 +123,14 @@ func (c *Cache) bringBack() (err error) {
 			continue
 		}
 		backsOff := c.now().Before(a.retry.until)
-		if max(a.fileBytes()-c.files[path], 0) >= diskRoom {
+		growth := a.fileBytes() - c.files[path]
+		switch {
+		case max(growth, 0) < diskRoom:
+			a.lacksDisk = a.lacksDisk && backsOff
+		case c.files[path] > 0 && growth < minWriteRows*vector.FileBytesPerVector(a.dimension):
+			// The file is as complete as that of a cached set, so the load probably needn't write.
+		default:
 			c.noteLackOfDisk(a, errNoRoom)
-		} else if !backsOff {
-			a.lacksDisk = false
 		}
 		if !backsOff {
 			waiting = append(waiting, a)

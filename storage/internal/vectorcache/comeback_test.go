@@ -168,3 +168,23 @@ func TestASpillFileGoesWithItsVectors(t *testing.T) {
 		})
 	}
 }
+
+// The disk has room for the file that is there, but for no further write.
+func TestACollectionReturnsFromItsFileAlthoughThatCannotGrow(t *testing.T) {
+	for _, unwritten := range []int{0, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			n, log := withSpilled(t, 100, "c")
+			c := n.colls[0]
+			n.embedMore(c, unwritten, comebackOwners)
+			n.disk.Store(writeBytes)
+			memory := n.memory
+			n.limit(0, 1)
+			n.pass(idleInterval)
+			n.limit(memory, 1)
+			n.check(c, owner(0))
+			if n.pass(idleInterval); !n.has(c) || !n.check(c) || bytes.Contains(log.Bytes(), []byte("level=WARN")) {
+				t.Errorf("with %d unwritten rows, the collection is cached: %v; the log has %q", unwritten, n.has(c), log)
+			}
+		})
+	}
+}

@@ -110,12 +110,7 @@ func (c *Cache) writeSome() error {
 		if load := c.loads[key]; set.state == superseded || load != nil && !load.isCopying() {
 			continue
 		}
-		chunks := set.Unwritten()
-		rows := 0
-		for _, chunk := range chunks {
-			rows += chunk.Len()
-		}
-		if rows >= minWriteRows {
+		if chunks := set.Unwritten(); rowsIn(chunks) >= minWriteRows {
 			list = append(list, unwritten{set, set.file, chunks})
 		}
 	}
@@ -139,6 +134,13 @@ func (c *Cache) writeSome() error {
 		}
 	}
 	return nil
+}
+
+func rowsIn(chunks []*vector.Chunk) (rows int) {
+	for _, chunk := range chunks {
+		rows += chunk.Len()
+	}
+	return rows
 }
 
 // diskHasRoom reports whether there is room for writeBytes on the disk. If the database needs the space of the files,
@@ -193,6 +195,9 @@ func (c *Cache) spill(set *ownedSet, load *load) error {
 			written, err = c.append(&set.file, load.coll, set.dimension, chunks, &left)
 		}
 		c.fileMu.Unlock()
+		if errors.Is(err, errNoRoom) && set.file.File != nil && rowsIn(chunks) < minWriteRows {
+			return nil // the file lacks only its newest rows, which stay in memory as in any cached set
+		}
 		if err != nil {
 			return err
 		}
