@@ -17,7 +17,8 @@ import (
 type absentee struct {
 	setKey
 	dimension int
-	// vectors is an upper bound. owners is 0 if their number isn't known.
+	// vectors is an upper bound. owners may be too low, down to 0: a load that finds more owners corrects the number,
+	// whereas too high a number would prevent that load.
 	vectors, owners int64
 	searched        time.Time
 	// fileLife is the number of further changes after which half of the rows in the spill file may be deleted.
@@ -74,7 +75,7 @@ func (c *Cache) noteAbsent(coll uint32, dimension int, vectors int64) *absentee 
 // noteLeft is called when a collection's set leaves the cache.
 func (c *Cache) noteLeft(set *cachedSet) {
 	a := c.noteAbsent(set.coll, set.dimension, int64(set.vectors()))
-	a.owners = int64(len(set.owners))
+	a.owners = int64(max(len(set.of)-set.Deleted(), 0)) // each deleted vector may have been its owner's last
 	a.searched = set.searched
 	a.lacksDisk = false
 	a.fileLife = int64(set.Len()/2 - set.Deleted())
@@ -88,10 +89,12 @@ func (c *Cache) noteLeft(set *cachedSet) {
 // counts as both.
 func (a *absentee) count(change Change) {
 	a.fileLife--
-	if change.Vector != nil {
-		a.vectors++
-		a.dimension = change.Vector.Dimension()
+	if change.Vector == nil {
+		a.owners = max(a.owners-1, 0)
+		return
 	}
+	a.vectors++
+	a.dimension = change.Vector.Dimension()
 }
 
 // bringBack removes the spill files whose vectors have gone, and starts to load one absent collection if there is room.

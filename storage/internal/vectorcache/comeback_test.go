@@ -188,3 +188,22 @@ func TestACollectionReturnsFromItsFileAlthoughThatCannotGrow(t *testing.T) {
 		})
 	}
 }
+
+func TestACollectionReturnsOnceTheOwnersThatFilledTheMemoryAreDeleted(t *testing.T) {
+	for _, deletedWhileAbsent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newSmallNode(t)
+			c := n.embed("c", comebackRows, comebackRows, 16)
+			n.embedMore(c, 2*comebackRows, 1)
+			if deletedWhileAbsent {
+				n.limit(0, 1)
+			}
+			n.deleteWhere(c, func(key Key) bool { return key.Owner != owner(0) })
+			n.limit(comebackRows*bytesPerOwner*3/4, 1)
+			n.check(c, owner(0))
+			if n.pass(minResidency); !n.has(c) {
+				t.Errorf("the collection isn't back; its owners were deleted while it was absent: %v", deletedWhileAbsent)
+			}
+		})
+	}
+}
