@@ -85,6 +85,16 @@ func (c *Cache) noteLeft(set *cachedSet) {
 	c.noteFileWork()
 }
 
+// noteTooLarge is called after noteLeft if a set didn't fit at the end of its load. The cause may be the deleted rows
+// of its file. If the set fits without them, the file goes, because the next load would otherwise fail in the same way.
+func (c *Cache) noteTooLarge(set *cachedSet) {
+	a := c.absentees[set.coll]
+	a.owners = int64(len(set.of)) // a load finds only the owners that have vectors
+	if set.Deleted() > 0 && c.used+a.spilledBytes() <= c.loadLimit() {
+		a.fileLife = 0
+	}
+}
+
 // count records a change of an absent collection. Without the set, a new vector can't be told from a replaced one, so it
 // counts as both.
 func (a *absentee) count(change Change) {

@@ -207,3 +207,19 @@ func TestACollectionReturnsOnceTheOwnersThatFilledTheMemoryAreDeleted(t *testing
 		})
 	}
 }
+
+// A set has a row for each deleted vector in its file, unless so many are deleted that the load compacts the file.
+func TestACollectionReturnsIfOnlyTheDeletedRowsOfItsFileDoNotFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t)
+		c := n.embed("c", 4*comebackRows, 1, 16)
+		n.pass(idleInterval)
+		n.deleteWhere(c, func(key Key) bool { return key.Number%16 < 5 })
+		n.memory = int64(c.Embedded) * vector.BytesPerSpilledVector * 5 / 4
+		n.start()
+		n.check(c, owner(0))
+		if n.pass(minResidency); !n.has(c) {
+			t.Errorf("the collection isn't back: %+v", n.Stats())
+		}
+	})
+}

@@ -162,6 +162,9 @@ func (c *Cache) install(load *load, read *ownedSet, at uint64) {
 	}
 	if c.used > c.opts.LimitBytes { // the set is larger than estimated; don't evict other sets for it
 		c.remove(set)
+		if set.all {
+			c.noteTooLarge(set)
+		}
 		return
 	}
 	for _, missed := range load.missed.list {
