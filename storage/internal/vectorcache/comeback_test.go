@@ -223,3 +223,23 @@ func TestACollectionReturnsIfOnlyTheDeletedRowsOfItsFileDoNotFit(t *testing.T) {
 		}
 	})
 }
+
+func TestASearchThatGetsNoRoomEvictsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t)
+		busy, idle := n.embed("busy", 900, 1, comebackDimension), n.embed("idle", 100, 1, comebackDimension)
+		n.disk.Store(0)
+		n.limit(int64(n.Stats().Bytes)*5/4, 1)
+		n.check(busy)
+		n.Close()
+		left := n.embed("left out", 1000, 1, comebackDimension)
+		n.start()
+		for range 3 {
+			n.pass(minResidency / 2)
+			n.check(busy)
+			if hasRoom := n.check(left, owner(0)); hasRoom || !n.has(idle) {
+				t.Fatalf("the search has room: %v; the idle collection is cached: %v", hasRoom, n.has(idle))
+			}
+		}
+	})
+}

@@ -115,11 +115,21 @@ func (c *Cache) shrink() {
 	c.evictDownTo(c.opts.LimitBytes, anySet)
 }
 
-// admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room.
+// admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room, and
+// then evicts nothing: the idle sets would come back, only to be evicted by the next attempt.
 func (c *Cache) admit(bytes int64, residency time.Duration) bool {
 	target := c.loadLimit() - bytes
 	c.spillDownTo(target, c.now().Add(-minResidency))
-	c.evictDownTo(target, func(set *cachedSet) bool { return c.isIdle(set, residency) })
+	isIdle := func(set *cachedSet) bool { return c.isIdle(set, residency) }
+	excess := c.used - target
+	for e := c.lru.Back(); e != nil && excess > 0; e = e.Prev() {
+		if set := e.Value.(*cachedSet); isIdle(set) {
+			excess -= set.bytes
+		}
+	}
+	if excess <= 0 {
+		c.evictDownTo(target, isIdle)
+	}
 	return c.used <= target
 }
 

@@ -210,7 +210,7 @@ func (c *Cache) findRoomForIndex(set *cachedSet, need int64, searched bool) bool
 	if set.bytes-set.SpillableBytes()+need > c.loadLimit() { // evicting all others wouldn't help
 		return false
 	}
-	return c.admit(need, minResidency) || c.spillForIndex(set, need)
+	return c.admit(need, minResidency) || c.admit(need-set.SpillableBytes(), minResidency) && c.spillForIndex(set, need)
 }
 
 // spillForIndex makes room for building the index of a set by spilling the set's own rows, or returns false.
