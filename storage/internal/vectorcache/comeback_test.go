@@ -243,3 +243,22 @@ func TestASearchThatGetsNoRoomEvictsNothing(t *testing.T) {
 		}
 	})
 }
+
+// Each collection fits as a whole, but not beside the other unless it is spilled.
+func TestSearchesOfWholeCollectionsSpillRatherThanEvictEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := withSpilled(t, 350, "a", "b")
+		n.check(n.colls[0])
+		n.limit(0, 1)
+		n.limit(comebackRows*350, 1)
+		for i := range 6 {
+			n.check(n.colls[i%2])
+			if other := n.colls[1-i%2]; i > 0 && !n.has(other) {
+				t.Fatalf("search %d has evicted %s", i, other.Name)
+			}
+			if i == 0 { // the clock jumps, so that b can't return before its search
+				n.setNow(time.Now().Add(2 * minResidency))
+			}
+		}
+	})
+}

@@ -20,7 +20,7 @@ const (
 	// minResidency is that time for all sets.
 	minResidency = time.Minute
 	// longResidency replaces it for a collection that is large enough for a spill file, unless a search of another whole
-	// collection needs the memory. Anything else gains too little to pay for loading such a set again.
+	// collection has no other way to get room. Anything else gains too little to pay for loading such a set again.
 	longResidency = 15 * time.Minute
 )
 
@@ -172,21 +172,24 @@ func (c *Cache) admitResident(need int64, residency time.Duration) bool {
 }
 
 // startLoadIfRoom starts the load for a search of a whole collection, or returns nil if there is no room. A collection
-// that doesn't fit into the memory is loaded into its spill file.
+// that doesn't fit into the memory is loaded into its spill file. It also prefers that file to evicting a collection
+// within longResidency, whose next search would evict this one in turn.
 func (c *Cache) startLoadIfRoom(a *absentee) *load {
-	if c.admitResident(a.residentBytes(), minResidency) {
-		return c.startLoad(a.setKey, loading, a.residentBytes(), false)
+	for _, residency := range []time.Duration{longResidency, minResidency} {
+		if c.admitResident(a.residentBytes(), residency) {
+			return c.startLoad(a.setKey, loading, a.residentBytes(), false)
+		}
+		need := a.spilledBytes()
+		if need > c.loadLimit() || a.lacksDisk {
+			continue
+		}
+		// Even recently searched sets spill rows for this one. That only slows their searches down.
+		c.spillDownTo(c.loadLimit()-need, c.now())
+		if c.admit(need, residency) {
+			return c.startLoad(a.setKey, loading, need, true)
+		}
 	}
-	need := a.spilledBytes()
-	if need > c.loadLimit() || a.lacksDisk {
-		return nil
-	}
-	// Even recently searched sets spill rows for this one. That only slows their searches down.
-	c.spillDownTo(c.loadLimit()-need, c.now())
-	if !c.admit(need, minResidency) {
-		return nil
-	}
-	return c.startLoad(a.setKey, loading, need, true)
+	return nil
 }
 
 // pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
