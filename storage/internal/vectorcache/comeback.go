@@ -17,7 +17,8 @@ import (
 type absentee struct {
 	setKey
 	dimension int
-	// vectors is an upper bound. owners is 0 if their number isn't known.
+	// vectors is an upper bound. owners may be too low, down to 0: a load that finds more owners corrects the number,
+	// whereas too high a number would prevent that load.
 	vectors, owners int64
 	searched        time.Time
 	// fileLife is the number of further changes after which half of the rows in the spill file may be deleted.
@@ -74,7 +75,7 @@ func (c *Cache) noteAbsent(coll uint32, dimension int, vectors int64) *absentee 
 // noteLeft is called when a collection's set leaves the cache.
 func (c *Cache) noteLeft(set *cachedSet) {
 	a := c.noteAbsent(set.coll, set.dimension, int64(set.vectors()))
-	a.owners = int64(len(set.owners))
+	a.owners = int64(max(len(set.of)-set.Deleted(), 0)) // each deleted vector may have been its owner's last
 	a.searched = set.searched
 	a.lacksDisk = false
 	a.fileLife = int64(set.Len()/2 - set.Deleted())
@@ -84,14 +85,26 @@ func (c *Cache) noteLeft(set *cachedSet) {
 	c.noteFileWork()
 }
 
+// noteTooLarge is called after noteLeft if a set didn't fit at the end of its load. The cause may be the deleted rows
+// of its file. If the set fits without them, the file goes, because the next load would otherwise fail in the same way.
+func (c *Cache) noteTooLarge(set *cachedSet) {
+	a := c.absentees[set.coll]
+	a.owners = int64(len(set.of)) // a load finds only the owners that have vectors
+	if set.Deleted() > 0 && c.used+a.spilledBytes() <= c.loadLimit() {
+		a.fileLife = 0
+	}
+}
+
 // count records a change of an absent collection. Without the set, a new vector can't be told from a replaced one, so it
 // counts as both.
 func (a *absentee) count(change Change) {
 	a.fileLife--
-	if change.Vector != nil {
-		a.vectors++
-		a.dimension = change.Vector.Dimension()
+	if change.Vector == nil {
+		a.owners = max(a.owners-1, 0)
+		return
 	}
+	a.vectors++
+	a.dimension = change.Vector.Dimension()
 }
 
 // bringBack removes the spill files whose vectors have gone, and starts to load one absent collection if there is room.
@@ -123,10 +136,14 @@ func (c *Cache) bringBack() (err error) {
 			continue
 		}
 		backsOff := c.now().Before(a.retry.until)
-		if max(a.fileBytes()-c.files[path], 0) >= diskRoom {
+		growth := a.fileBytes() - c.files[path]
+		switch {
+		case max(growth, 0) < diskRoom:
+			a.lacksDisk = a.lacksDisk && backsOff
+		case c.files[path] > 0 && growth < minWriteRows*vector.FileBytesPerVector(a.dimension):
+			// The file is as complete as that of a cached set, so the load probably needn't write.
+		default:
 			c.noteLackOfDisk(a, errNoRoom)
-		} else if !backsOff {
-			a.lacksDisk = false
 		}
 		if !backsOff {
 			waiting = append(waiting, a)

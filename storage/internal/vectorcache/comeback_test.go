@@ -168,3 +168,97 @@ func TestASpillFileGoesWithItsVectors(t *testing.T) {
 		})
 	}
 }
+
+// The disk has room for the file that is there, but for no further write.
+func TestACollectionReturnsFromItsFileAlthoughThatCannotGrow(t *testing.T) {
+	for _, unwritten := range []int{0, 100} {
+		synctest.Test(t, func(t *testing.T) {
+			n, log := withSpilled(t, 100, "c")
+			c := n.colls[0]
+			n.embedMore(c, unwritten, comebackOwners)
+			n.disk.Store(writeBytes)
+			memory := n.memory
+			n.limit(0, 1)
+			n.pass(idleInterval)
+			n.limit(memory, 1)
+			n.check(c, owner(0))
+			if n.pass(idleInterval); !n.has(c) || !n.check(c) || bytes.Contains(log.Bytes(), []byte("level=WARN")) {
+				t.Errorf("with %d unwritten rows, the collection is cached: %v; the log has %q", unwritten, n.has(c), log)
+			}
+		})
+	}
+}
+
+func TestACollectionReturnsOnceTheOwnersThatFilledTheMemoryAreDeleted(t *testing.T) {
+	for _, deletedWhileAbsent := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newSmallNode(t)
+			c := n.embed("c", comebackRows, comebackRows, 16)
+			n.embedMore(c, 2*comebackRows, 1)
+			if deletedWhileAbsent {
+				n.limit(0, 1)
+			}
+			n.deleteWhere(c, func(key Key) bool { return key.Owner != owner(0) })
+			n.limit(comebackRows*bytesPerOwner*3/4, 1)
+			n.check(c, owner(0))
+			if n.pass(minResidency); !n.has(c) {
+				t.Errorf("the collection isn't back; its owners were deleted while it was absent: %v", deletedWhileAbsent)
+			}
+		})
+	}
+}
+
+// A set has a row for each deleted vector in its file, unless so many are deleted that the load compacts the file.
+func TestACollectionReturnsIfOnlyTheDeletedRowsOfItsFileDoNotFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t)
+		c := n.embed("c", 4*comebackRows, 1, 16)
+		n.pass(idleInterval)
+		n.deleteWhere(c, func(key Key) bool { return key.Number%16 < 5 })
+		n.memory = int64(c.Embedded) * vector.BytesPerSpilledVector * 5 / 4
+		n.start()
+		n.check(c, owner(0))
+		if n.pass(minResidency); !n.has(c) {
+			t.Errorf("the collection isn't back: %+v", n.Stats())
+		}
+	})
+}
+
+func TestASearchThatGetsNoRoomEvictsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t)
+		busy, idle := n.embed("busy", 900, 1, comebackDimension), n.embed("idle", 100, 1, comebackDimension)
+		n.disk.Store(0)
+		n.limit(int64(n.Stats().Bytes)*5/4, 1)
+		n.check(busy)
+		n.Close()
+		left := n.embed("left out", 1000, 1, comebackDimension)
+		n.start()
+		for range 3 {
+			n.pass(minResidency / 2)
+			n.check(busy)
+			if hasRoom := n.check(left, owner(0)); hasRoom || !n.has(idle) {
+				t.Fatalf("the search has room: %v; the idle collection is cached: %v", hasRoom, n.has(idle))
+			}
+		}
+	})
+}
+
+// Each collection fits as a whole, but not beside the other unless it is spilled.
+func TestSearchesOfWholeCollectionsSpillRatherThanEvictEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := withSpilled(t, 350, "a", "b")
+		n.check(n.colls[0])
+		n.limit(0, 1)
+		n.limit(comebackRows*350, 1)
+		for i := range 6 {
+			n.check(n.colls[i%2])
+			if other := n.colls[1-i%2]; i > 0 && !n.has(other) {
+				t.Fatalf("search %d has evicted %s", i, other.Name)
+			}
+			if i == 0 { // the clock jumps, so that b can't return before its search
+				n.setNow(time.Now().Add(2 * minResidency))
+			}
+		}
+	})
+}

@@ -20,7 +20,7 @@ const (
 	// minResidency is that time for all sets.
 	minResidency = time.Minute
 	// longResidency replaces it for a collection that is large enough for a spill file, unless a search of another whole
-	// collection needs the memory. Anything else gains too little to pay for loading such a set again.
+	// collection has no other way to get room. Anything else gains too little to pay for loading such a set again.
 	longResidency = 15 * time.Minute
 )
 
@@ -115,11 +115,21 @@ func (c *Cache) shrink() {
 	c.evictDownTo(c.opts.LimitBytes, anySet)
 }
 
-// admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room.
+// admit makes room for some bytes, at the expense of idle sets. It fails if recently searched sets take the room, and
+// then evicts nothing: the idle sets would come back, only to be evicted by the next attempt.
 func (c *Cache) admit(bytes int64, residency time.Duration) bool {
 	target := c.loadLimit() - bytes
 	c.spillDownTo(target, c.now().Add(-minResidency))
-	c.evictDownTo(target, func(set *cachedSet) bool { return c.isIdle(set, residency) })
+	isIdle := func(set *cachedSet) bool { return c.isIdle(set, residency) }
+	excess := c.used - target
+	for e := c.lru.Back(); e != nil && excess > 0; e = e.Prev() {
+		if set := e.Value.(*cachedSet); isIdle(set) {
+			excess -= set.bytes
+		}
+	}
+	if excess <= 0 {
+		c.evictDownTo(target, isIdle)
+	}
 	return c.used <= target
 }
 
@@ -162,21 +172,24 @@ func (c *Cache) admitResident(need int64, residency time.Duration) bool {
 }
 
 // startLoadIfRoom starts the load for a search of a whole collection, or returns nil if there is no room. A collection
-// that doesn't fit into the memory is loaded into its spill file.
+// that doesn't fit into the memory is loaded into its spill file. It also prefers that file to evicting a collection
+// within longResidency, whose next search would evict this one in turn.
 func (c *Cache) startLoadIfRoom(a *absentee) *load {
-	if c.admitResident(a.residentBytes(), minResidency) {
-		return c.startLoad(a.setKey, loading, a.residentBytes(), false)
+	for _, residency := range []time.Duration{longResidency, minResidency} {
+		if c.admitResident(a.residentBytes(), residency) {
+			return c.startLoad(a.setKey, loading, a.residentBytes(), false)
+		}
+		need := a.spilledBytes()
+		if need > c.loadLimit() || a.lacksDisk {
+			continue
+		}
+		// Even recently searched sets spill rows for this one. That only slows their searches down.
+		c.spillDownTo(c.loadLimit()-need, c.now())
+		if c.admit(need, residency) {
+			return c.startLoad(a.setKey, loading, need, true)
+		}
 	}
-	need := a.spilledBytes()
-	if need > c.loadLimit() || a.lacksDisk {
-		return nil
-	}
-	// Even recently searched sets spill rows for this one. That only slows their searches down.
-	c.spillDownTo(c.loadLimit()-need, c.now())
-	if !c.admit(need, minResidency) {
-		return nil
-	}
-	return c.startLoad(a.setKey, loading, need, true)
+	return nil
 }
 
 // pageIn makes the spilled chunks of a set resident, in the background, as long as there is room.
