@@ -62,6 +62,15 @@ func shardAccidents() []shardFault {
 	}
 }
 
+// shardRate returns the calls per second. A call costs more with shards, and the race detector makes a server several
+// times slower again. Nodes that are overloaded all the time finish no transaction that needs a whole collection.
+func shardRate() float64 {
+	if proctest.WithRaceDetector() {
+		return rate / 16
+	}
+	return rate / 4
+}
+
 // runShards runs faults against n shards for the duration, and checks everything. It always completes the first round,
 // so that even a short run has every kind of fault, however slow the machine is.
 func runShards(t *testing.T, o Options, n int) {
@@ -89,7 +98,7 @@ func runShards(t *testing.T, o Options, n int) {
 	r.nodes = slices.Concat(r.shards...)
 	r.balancer = newBalancer(t, r.nodes...)
 	r.load = workload.New(t, r.nodes, workload.Options{
-		Seed: o.Seed, Clients: clients, Rate: rate / 4, Pictures: o.Keep, Shards: true, Large: o.large(),
+		Seed: o.Seed, Clients: clients, Rate: shardRate(), Pictures: o.Keep, Shards: true, Large: o.large(),
 		Owners:   !o.isDefaultRound(), // their load slows migrations down
 		Models:   o.changesModel(),
 		Balancer: r.balancer.urlLike(r.nodes[0]),

@@ -87,6 +87,9 @@ const (
 // failed tests leave something, in a folder of their own.
 func Keep() string { return os.Getenv(keepVariable) }
 
+// WithRaceDetector reports whether the server is built with the race detector.
+func WithRaceDetector() bool { return os.Getenv(raceVariable) == "1" }
+
 // Binary builds a command, once for each test process, and returns its path:
 // "snipdb" or "snipctl", with the build tags given.
 func Binary(tb testing.TB, name string, tags ...string) string {
@@ -97,7 +100,7 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	SkipSecondBuild(tb)
 	built.mu.Lock()
 	defer built.mu.Unlock()
-	race := os.Getenv(raceVariable) == "1" && commands[name] == "CGO_ENABLED=1" // it needs cgo
+	race := WithRaceDetector() && commands[name] == "CGO_ENABLED=1" // it needs cgo
 	key := strings.Join(append([]string{name}, tags...), "-")
 	if path := built.paths[key]; path != "" {
 		return path
