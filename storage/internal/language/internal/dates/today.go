@@ -24,11 +24,18 @@ var (
 // means "nowadays", or the answer was written earlier: "What should I cook today?"
 func Local(query string, clock time.Time) (list []Date, words string) {
 	clock = clock.UTC()
-	// Shortly after midnight, "yesterday" may mean either of two days, so the dates of both readings count.
-	if clock.Hour() < firstMorningHour {
-		list, _ = relativeTo(query, clock.AddDate(0, 0, -1))
-	}
 	byCalendar, words := relativeTo(query, clock)
+	if len(byCalendar) == 0 || clock.Hour() >= firstMorningHour {
+		return byCalendar, words
+	}
+	// Shortly after midnight, "yesterday" may mean either of two days, so the dates of both readings count.
+	list, _ = relativeTo(query, clock.AddDate(0, 0, -1))
+	// One period can't cover readings that are apart, as those of "last Monday" are on a Tuesday. The earlier one wins,
+	// because nobody gives that name to the day that has only just ended.
+	_, earlierEnd := Span(list, clock)
+	if laterStart, _ := Span(byCalendar, clock); earlierEnd.Before(laterStart) {
+		return list, words
+	}
 	return append(list, byCalendar...), words
 }
 

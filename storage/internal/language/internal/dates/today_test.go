@@ -29,6 +29,8 @@ func TestLocal(t *testing.T) {
 		{night, "2026-03-30 2026-04-01", []string{"What did we decide yesterday?"}},
 		{night, "2026-03-31 2026-04-02", []string{"What did we decide today?", "What did we decide tonight?"}},
 		{night, "2026-03-23 2026-03-30", []string{"What did we decide last week?"}},
+		{night, "2026-03-24 2026-03-25", []string{"What did we decide last Tuesday?"}},
+		{night, "2026-03-30 2026-03-31", []string{"What did we decide last Monday?"}},
 		{night.Add(time.Minute), "2026-03-31 2026-04-01", []string{"What did we decide yesterday?"}},
 	} {
 		for _, query := range test.queries {
