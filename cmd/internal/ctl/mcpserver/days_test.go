@@ -42,6 +42,20 @@ func TestAChatKeepsItsTimeWhenItIsTagged(t *testing.T) {
 	check()
 }
 
+func TestHitsFromTheAskedPeriodAreNotWeak(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.putChats()
+	const vague = "Which provider, price or contract was it that we chose"
+	a := m.agent(inZone(9))
+	a.must("search", toolInput{"query": vague}, "all matches are weak")
+	a.must("search", toolInput{"query": vague, "around": "2026-03-05"}, "all matches are weak")
+	a.must("search", toolInput{"query": vague, "around": "2026-03-03", "limit": 1}, "Stripe", "!weak")
+	a.must("search", toolInput{"query": vague + " on 3 March 2026?", "limit": 1}, "Stripe", "!weak")
+	a.must("search", toolInput{"query": vague, "around": "2026-03-03"}, `"weak":true`, "!all matches are weak")
+	m.agent().must("search", toolInput{"query": vague, "around": "2026-03-02"}, "all matches are weak")
+}
+
 func TestDaysAreThoseOfTheUsersZone(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)

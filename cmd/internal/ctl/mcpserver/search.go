@@ -127,6 +127,8 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		}
 		memory := m.shown(&fact)
 		if !memory.Weak || !fewWeak || rank < weakRanks {
+			// The answer to "What did we decide yesterday?" may have only its time in common with the question.
+			memory.Weak = memory.Weak && !isFromAskedPeriod(&fact, request, found.Understood)
 			out.Memories = append(out.Memories, memory)
 		}
 	}
@@ -147,6 +149,19 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 		out.note("there are more matches; pass a higher limit, or list all memories without a query")
 	}
 	return out, nil
+}
+
+// isFromAskedPeriod reports whether a fact was created in the period of "around", or else of the query's dates. Without
+// the user's time, it reports false, because the period may then be the wrong day.
+func isFromAskedPeriod(f *wire.Fact, request *wire.RecallInput, understood *wire.Understood) bool {
+	asked := request.Around
+	if asked == nil && understood != nil {
+		asked = understood.Around
+	}
+	if request.Now.IsZero() || asked == nil || asked.From == nil || asked.To == nil {
+		return false
+	}
+	return !f.CreatedAt.Before(asked.From.Time) && f.CreatedAt.Before(asked.To.Time)
 }
 
 // takeConditions extracts search conditions, such as tags, from the unknown arguments of a tool other than search. It

@@ -45,7 +45,8 @@ var calendarLayouts = []struct {
 func Parse(text string, now time.Time) (Period, error) { return parser{now: now.UTC()}.parse(text) }
 
 // ParseLocal is Parse with the days of now's location. An age of whole days, such as "3 days ago", stands for that
-// calendar day, because a search that has the user's time gives the period sharp edges. An age in hours stays exact.
+// calendar day, because a search that has the user's time gives the period sharp edges. Likewise, "2 weeks ago" is a
+// week, and "a month ago" a month. An age in hours stays exact.
 func ParseLocal(text string, now time.Time) (Period, error) {
 	return parser{now: now, agesAreDays: true}.parse(text)
 }
@@ -99,7 +100,37 @@ func (r parser) parseOne(text string) (Period, bool) {
 			return Period{then.Start, r.now}, ok
 		}
 	}
-	return r.parseAgo(strings.TrimSuffix(text, " ago"))
+	age, saysAgo := strings.CutSuffix(text, " ago")
+	p, ok := r.parseAgo(age)
+	if ok && saysAgo && r.agesAreDays {
+		p = r.widen(p, age)
+	}
+	return p, ok
+}
+
+// widen returns the week, month or year that an age in these units means, as the same words do in a query. For other
+// ages, it returns exact, which is the result of parseAgo.
+func (r parser) widen(exact Period, age string) Period {
+	match := agePattern.FindStringSubmatch(strings.TrimSpace(age))
+	if match == nil || strings.Contains(match[1], ".") {
+		return exact
+	}
+	count, err := strconv.Atoi(match[1])
+	if err != nil { // "a month"
+		count = 1
+	}
+	year, month, _ := r.now.Date()
+	switch match[2] {
+	case "w", "week":
+		return Period{exact.Start.AddDate(0, 0, -3), exact.End.AddDate(0, 0, 3)}
+	case "month":
+		first := time.Date(year, month-time.Month(count), 1, 0, 0, 0, 0, r.now.Location())
+		return Period{first, first.AddDate(0, 1, 0)}
+	case "y", "year":
+		first := time.Date(year-count, time.January, 1, 0, 0, 0, 0, r.now.Location())
+		return Period{first, first.AddDate(1, 0, 0)}
+	}
+	return exact
 }
 
 // parseAgo returns the instant or the day that an age in lower case stands for.
