@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import re
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
@@ -15,6 +17,7 @@ import snipdb
 from snipdb._http import Connections
 
 ANA, BEN = ("user", "ana"), ("user", "ben")
+MANUAL = Path(__file__).parents[4] / "deploy/manual"
 TOKYO = timezone(timedelta(hours=9))
 
 
@@ -74,6 +77,36 @@ def test_yesterday_is_the_users(notes: Any, call: str) -> None:
         notes.put(id, "We decided on a logo.", created_at=now - timedelta(hours=hours))
     for given in (now, now.isoformat()):
         assert getattr(notes, call)("What did we decide yesterday?", now=given)[0].id == "yesterday"
+
+
+@pytest.mark.parametrize("call", ["search", "recall"])
+def test_results_have_the_users_offset(notes: Any, call: str) -> None:
+    created = datetime(2025, 12, 31, 2, tzinfo=timezone.utc)
+    notes.put("chat", "logo", created_at=created, expires_at=datetime(9999, 12, 31, 23, tzinfo=timezone.utc))
+    for now, shown in (
+        ("2026-01-01T10:00:00-08:00", "2025-12-30T18:00:00"),
+        (datetime(2026, 1, 1, tzinfo=TOKYO), "2025-12-31T11:00:00"),
+        ("2026-01-01T10:00:00Z", "2025-12-31T02:00:00"),
+        (None, "2025-12-31T02:00:00"),
+    ):
+        [found] = getattr(notes, call)("logo", now=now)
+        assert found.created_at == created
+        assert found.to_dict()["created_at"].startswith(shown)
+
+
+def test_the_manuals_recipe_keeps_files_and_turns_apart(endpoints: list[str]) -> None:
+    section = (MANUAL / "MEMORY.md").read_text(encoding="utf-8").partition("## Store conversations")[2]
+    code = re.findall(r"```python\n(.*?)```", section, re.DOTALL)[0].replace("http://127.0.0.1:8001", endpoints[0])
+    recipe: dict[str, Any] = {}
+    exec(code.replace('collection("memories"', f'collection("chats-{uuid4()}"'), recipe)  # noqa: S102
+    passages = [f"What did we talk about today? We talk about rule {n}." for n in range(30)]
+    recipe["memory"].put("rules", passages, metadata={"thread": "trip"})
+
+    reply = recipe["chat"]("trip", "America/Los_Angeles", "What did we talk about today?", model=lambda prompt: prompt)
+    prompt = json.loads(reply)
+    assert prompt["last_turns"] == ["User: Let's take the night train.", "Assistant: Agreed."]
+    assert {fact["metadata"].get("kind") for fact in prompt["memories"]} == {"chat", None}
+    assert {fact["created_at"][-6:] for fact in prompt["memories"]} == {prompt["now"][-6:]}
 
 
 @pytest.mark.parametrize("call", ["search", "recall"])

@@ -357,6 +357,7 @@ class Collection {
         const found = hits.map(documents_js_1.fromJSON);
         if (neighbors)
             completeNeighbors(found);
+        (0, conditions_js_1.localizeTimes)(found, body.now);
         return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
     }
     async remember(text, options) {
@@ -375,6 +376,7 @@ class Collection {
         const facts = (0, facts_js_1.factsOf)(reply.body);
         if (others.neighbors)
             completeNeighbors(facts);
+        (0, conditions_js_1.localizeTimes)(facts, body.now);
         return facts;
     }
     async forget(ids, options) {

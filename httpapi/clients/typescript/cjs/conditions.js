@@ -8,6 +8,7 @@ exports.confined = confined;
 exports.queryOf = queryOf;
 exports.selectingRead = selectingRead;
 exports.rankingBody = rankingBody;
+exports.localizeTimes = localizeTimes;
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
 const timeWithOffset = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d))(?:\[.*\])?$/;
@@ -75,6 +76,18 @@ function rankingBody({ where, filter, ids, recency, now, ...others }) {
         now: nowOf(now),
         ...(0, documents_js_1.toJSON)(others),
     };
+}
+function localizeTimes(results, now) {
+    if (!now || now.endsWith("Z"))
+        return;
+    const offset = now.slice(-"+00:00".length);
+    const offsetMs = -Date.parse(`1970-01-01T00:00:00${offset}`);
+    for (const time of results.flatMap((result) => Object.values(result))) {
+        if (!(time instanceof Date))
+            continue;
+        const toLocalJSON = () => new Date(time.getTime() + offsetMs).toISOString().replace("Z", offset);
+        Object.defineProperty(time, "toJSON", { value: toLocalJSON });
+    }
 }
 function nowOf(now) {
     if (now === undefined || now === null)

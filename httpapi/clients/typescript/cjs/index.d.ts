@@ -790,7 +790,8 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   around?: { from?: Date | string; to?: Date | string };
   /**
    * The user's time with the user's offset, such as `2026-05-08T18:00:00+09:00`. "Yesterday" in the query is then the
-   * user's yesterday. A `Date` is refused, because it has no offset.
+   * user's yesterday, and `JSON.stringify` writes the results' times in that offset. A `Date` is refused, because it
+   * has no offset.
    */
   now?: string | undefined;
   /** Returns what the other shards have if one doesn't respond. */

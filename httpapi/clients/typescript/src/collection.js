@@ -1,6 +1,8 @@
 import { append, appendOrCreate } from "./append.js";
 import { operationsOf } from "./batch.js";
-import { conditionsOf, confined, ownersOf, queryOf, rankingBody, selectingRead, selects } from "./conditions.js";
+import {
+  conditionsOf, confined, localizeTimes, ownersOf, queryOf, rankingBody, selectingRead, selects,
+} from "./conditions.js";
 import { fromJSON, inputOf, merge, omitsVectors, ownerOf, toJSON } from "./documents.js";
 import { SnipdbError, amended, failBeforeWrite, hasCode } from "./errors.js";
 import { factsOf, recallBody, rememberBody, rememberedOf } from "./facts.js";
@@ -551,6 +553,7 @@ export class Collection {
     const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
     const found = hits.map(fromJSON);
     if (neighbors) completeNeighbors(found);
+    localizeTimes(found, body.now);
     return Object.defineProperties(found, Object.fromEntries(about.map(([n, value]) => [n, { value }])));
   }
 
@@ -580,6 +583,7 @@ export class Collection {
     const reply = await this.#scope.call({ method: "POST", path: "/recall", body, consistency, timeout, signal });
     const facts = factsOf(reply.body);
     if (others.neighbors) completeNeighbors(facts);
+    localizeTimes(facts, body.now);
     return facts;
   }
 

@@ -119,6 +119,23 @@ export function rankingBody({ where, filter, ids, recency, now, ...others }) {
 }
 
 /**
+ * Makes JSON.stringify write the times of hits or facts in the offset of `now`. They stay ordinary Dates otherwise.
+ *
+ * @param {readonly object[]} results
+ * @param {string | undefined} now a result of nowOf
+ */
+export function localizeTimes(results, now) {
+  if (!now || now.endsWith("Z")) return;
+  const offset = now.slice(-"+00:00".length);
+  const offsetMs = -Date.parse(`1970-01-01T00:00:00${offset}`);
+  for (const time of results.flatMap((result) => Object.values(result))) {
+    if (!(time instanceof Date)) continue;
+    const toLocalJSON = () => new Date(time.getTime() + offsetMs).toISOString().replace("Z", offset);
+    Object.defineProperty(time, "toJSON", { value: toLocalJSON });
+  }
+}
+
+/**
  * Returns the user's time in RFC 3339. It must be a string, because a Date has no offset, and the objects of some date
  * libraries become UTC in JSON. Either would silently shift the user's days.
  *

@@ -66,6 +66,22 @@ for (const call of ["search", "recall"]) {
     }
   });
 
+  test(`in ${call}, the JSON of results has the user's offset`, withNodes, async () => {
+    const chats = newCollection();
+    const createdAt = new Date("2025-12-31T02:00:00Z");
+    await chats.put({ id: "chat", content: "logo", createdAt });
+    for (const [now, shown] of [
+      ["2026-01-01T10:00:00-08:00", "2025-12-30T18:00:00.000-08:00"],
+      ["2026-01-01T10:00:00+05:30[Asia/Kolkata]", "2025-12-31T07:30:00.000+05:30"],
+      ["2026-01-01T10:00:00Z", "2025-12-31T02:00:00.000Z"],
+      [undefined, "2025-12-31T02:00:00.000Z"],
+    ]) {
+      const [found] = await chats[call]("logo", { now });
+      assert.deepEqual(found.createdAt, createdAt);
+      assert.equal(JSON.parse(JSON.stringify(found)).createdAt, shown);
+    }
+  });
+
   test(`in ${call}, now needs an offset`, async () => {
     const chats = mocked(() => assert.fail("nothing is to be sent"));
     for (const now of [new Date(), Date.now(), "2026-02-12T08:00:00", "2026-02-12", ""]) {

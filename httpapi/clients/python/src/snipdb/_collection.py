@@ -19,6 +19,7 @@ from ._conditions import (
     Where,
     chosen_owner,
     id_portions,
+    localize_times,
     named_owners,
     now_json,
     owner_query,
@@ -419,7 +420,8 @@ class Calls(FactCalls, UploadCalls):
         are down are left out, and `missing_shards` of the result names them. With `neighbors`, each hit has that many
         adjacent texts in `before` and in `after`.
 
-        `now` is the user's time, and must have the user's offset. "Yesterday" in the text is then the user's yesterday.
+        `now` is the user's time, and must have the user's offset. "Yesterday" in the text is then the user's yesterday,
+        and the times of the hits are in that offset.
         """
         if not isinstance(text, str | None):
             raise TypeError(f"search for a text, or for vector=…, not for {type(text).__name__}")
@@ -462,6 +464,7 @@ class Calls(FactCalls, UploadCalls):
         }
         body = {name: json_value(value, name, allow_missing=False) for name, value in given(body).items()}
         found = hits((yield from self._read("/search", consistency_query(consistency), body)))
+        localize_times(found, body.get("now"))
         if found.warning:
             log.warning("search in %s: %s", self.name, found.warning)
         return found

@@ -11,6 +11,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import date, datetime, timedelta
 from typing import Any, TypeAlias
 
@@ -130,6 +131,18 @@ def now_json(now: datetime | str | None) -> str | None:
         'now is the user\'s time with its offset, such as datetime.now(ZoneInfo("Asia/Tokyo")) or '
         f'"2026-05-08T18:00:00+09:00", not {now!r:.100}'
     )
+
+
+def localize_times(results: Iterable[object], now: str | None) -> None:
+    """Convert the times of hits or facts to the offset of `now`, which is a result of now_json."""
+    if now is None or now.endswith("Z"):
+        return
+    zone = datetime.strptime(now[-len("+00:00") :], "%z").tzinfo
+    for result in results:
+        for name in ("created_at", "updated_at", "saved_at", "expires_at"):
+            if time := getattr(result, name, None):
+                with suppress(OverflowError):  # the end of the year 9999 stays in UTC
+                    setattr(result, name, time.astimezone(zone))
 
 
 def owner_query(owner: OwnerPair | None) -> dict[str, Any]:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, SupportsIndex
 
 from ._calls import Request, Steps
 from ._cluster import log
-from ._conditions import OwnerPair, named_owners, now_json
+from ._conditions import OwnerPair, localize_times, named_owners, now_json
 from ._data import Correction, Id, Metadata, Neighbor, Owner, as_ids, neighbors_of, owner_json, owner_of, parse_time
 from ._results import Result, as_json, attributes_as_json
 from ._scope import Scope
@@ -259,6 +259,7 @@ class FactCalls(Scope):
         request = Request("POST", f"{self._settings.path}/recall", query=given({"consistency": consistency}), body=body)
         raw = json.loads((yield from self._cluster.call(request)).body)
         found = Facts(map(_fact, raw["facts"]))
+        localize_times(found, body.get("now"))
         found.more = raw["more"]
         found.next_cursor = raw.get("next_cursor")
         found.warning = raw.get("warning", "")
