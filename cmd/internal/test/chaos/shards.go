@@ -62,13 +62,13 @@ func shardAccidents() []shardFault {
 	}
 }
 
-// shardRate returns the calls per second. A call costs more with shards, and the race detector makes a server several
-// times slower again. Nodes that are overloaded all the time finish no transaction that needs a whole collection.
-func shardRate() float64 {
+// slowdown returns how many times slower than usual the servers are. With the race detector they get less load, because
+// nodes that are overloaded all the time finish no transaction that needs a whole collection.
+func slowdown() float64 {
 	if proctest.WithRaceDetector() {
-		return rate / 16
+		return 4
 	}
-	return rate / 4
+	return 1
 }
 
 // runShards runs faults against n shards for the duration, and checks everything. It always completes the first round,
@@ -98,7 +98,7 @@ func runShards(t *testing.T, o Options, n int) {
 	r.nodes = slices.Concat(r.shards...)
 	r.balancer = newBalancer(t, r.nodes...)
 	r.load = workload.New(t, r.nodes, workload.Options{
-		Seed: o.Seed, Clients: clients, Rate: shardRate(), Pictures: o.Keep, Shards: true, Large: o.large(),
+		Seed: o.Seed, Clients: clients, Rate: rate / 4 / slowdown(), Pictures: o.Keep, Shards: true, Large: o.large(),
 		Owners:   !o.isDefaultRound(), // their load slows migrations down
 		Models:   o.changesModel(),
 		Balancer: r.balancer.urlLike(r.nodes[0]),
@@ -303,7 +303,10 @@ func (r *shardRun) awaitWithFaults(what string, check func() error) {
 		r.tb.Logf("  meanwhile: %s", f.name)
 		f.run(r)
 	}
-	proctest.Eventually(r.tb, what, check)
+	wait := time.Duration(slowdown()) * proctest.Timeout
+	if err := proctest.Until(wait, check); err != nil {
+		r.tb.Fatalf("%s: not after %v: %v", what, wait, err)
+	}
 }
 
 // waitTxnsResolved waits until no shard has a prepared part or a commit record of a cross-shard transaction.
