@@ -14,10 +14,13 @@ import (
 // ignored, because some names contain the name of a node.
 type raftMetric struct{ key, name, help string }
 
+// lostLeaderKey is Raft's name for the times that a node has lost its leader. succession counts there too.
+const lostLeaderKey = "raft.transition.heartbeat_timeout"
+
 var (
 	raftCounters = []raftMetric{
 		{"raft.state.candidate", "became_candidate_total", "Times this node stood for election."},
-		{"raft.transition.heartbeat_timeout", "heartbeat_timeouts_total", "Times this node lost its leader."},
+		{lostLeaderKey, "heartbeat_timeouts_total", "Times this node lost its leader."},
 		{"raft.transition.leader_lease_timeout", "lease_timeouts_total",
 			"Times this leader stepped down because it heard no quorum."},
 	}

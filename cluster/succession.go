@@ -129,6 +129,7 @@ func (s *succession) look(ctx context.Context) (pause time.Duration) {
 		return successionPoll
 	}
 	s.stoodIn = term
+	processRaftMetrics().counters[lostLeaderKey].Inc()
 	s.log.Warn("a majority has lost the leader: this node stands for election", "leader", leader, "term", term)
 	s.replica.standForElection(ctx, s.roster.self.RaftAddr, s.o.ElectionTimeout)
 	return successionPoll

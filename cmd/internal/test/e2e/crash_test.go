@@ -46,12 +46,17 @@ func waitWritable(t *testing.T, c *proctest.Cluster, since time.Time) time.Durat
 	return took
 }
 
-// electionByTimeout is in the log of a node whose heartbeat timeout has expired.
-const electionByTimeout = "heartbeat timeout reached, starting election"
+// A node that has lost its leader logs one of these: that it succeeds the leader at once, or that the library's
+// heartbeat timeout has expired.
+const (
+	earlyElection     = "a majority has lost the leader"
+	electionByTimeout = "heartbeat timeout reached, starting election"
+)
 
-func timeouts(c *proctest.Cluster) (count int) {
+// lostLeaders counts the elections that began without a leadership transfer.
+func lostLeaders(c *proctest.Cluster) (count int) {
 	for _, n := range c.Nodes {
-		count += strings.Count(n.Log(), electionByTimeout)
+		count += strings.Count(n.Log(), earlyElection) + strings.Count(n.Log(), electionByTimeout)
 	}
 	return count
 }
@@ -77,8 +82,8 @@ func TestLeaderKilledUnderLoadLosesNothing(t *testing.T) {
 	}
 	endLoad(t, c, load)
 	t.Logf("without a leader: %v", gaps)
-	if timeouts(c) == 0 { // TestSIGTERMTransfersTheLeadership relies on the message
-		t.Errorf("no node has logged %q", electionByTimeout)
+	if lostLeaders(c) == 0 { // TestSIGTERMTransfersTheLeadership relies on the message
+		t.Errorf("no node has logged %q", earlyElection)
 	}
 	// Split votes cost more rounds, and other programs may need the CPU. But not every time.
 	if limit := 15 * proctest.Election; slices.Min(gaps) > limit {
@@ -121,12 +126,12 @@ func TestSIGTERMTransfersTheLeadership(t *testing.T) {
 		leader.Signal(syscall.SIGHUP)
 		leader.WaitLog("SIGHUP")
 	}
-	before := timeouts(c)
+	before := lostLeaders(c)
 	stopped := time.Now()
 	leader.Stop()
 	took := waitWritable(t, c, stopped)
 	t.Logf("a write was acknowledged %v after SIGTERM", took.Round(time.Millisecond))
-	if timeouts(c) != before {
+	if lostLeaders(c) != before {
 		t.Errorf("the next write took %v: it waited for an election", took)
 	}
 	leader.Start()

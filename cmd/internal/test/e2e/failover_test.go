@@ -15,9 +15,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// earlyElection is what a node logs when it succeeds a lost leader.
-const earlyElection = "a majority has lost the leader"
-
 // putNote writes a document once, without an idempotency key, and returns an error unless that succeeds.
 func putNote(ctx context.Context, n *proctest.Node, id string) error {
 	answer, err := n.Do(ctx, http.MethodPut, "/v1/collections/notes/docs/"+id, map[string]string{"content": "A note."})
