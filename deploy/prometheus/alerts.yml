@@ -91,7 +91,7 @@ groups:
       - alert: SnipdbLeaderFlapping
         # Look at log sync latency and CPU on the nodes that lose leadership. Typical causes are slow disks,
         # overcommitted CPUs, paused virtual machines and packet loss. Longer `--heartbeat-timeout` and
-        # `--election-timeout`, the same on all nodes, help at the price of slower failover.
+        # `--election-timeout`, the same on all nodes, help. The price is a slower failover if the leader freezes or vanishes.
         expr: sum by (cluster, group) (round(increase(snipdb_cluster_leaderships_total[15m]))) > 3
         labels:
           severity: warning
@@ -856,7 +856,8 @@ groups:
         # Run a time service (chrony, systemd-timesyncd) on this node. If the alert fires for all nodes, Prometheus' own
         # clock may be the wrong one: `snipctl doctor` compares the nodes with each other. Timestamps that this node
         # assigned as the leader (`created_at`, `updated_at`) stay as they are; a
-        # [point-in-time restore](BACKUP.md#restore) corrects for the offset.
+        # [point-in-time restore](BACKUP.md#restore) corrects for the offset. A clock that is more than a minute from the
+        # majority's [dates no writes](CONSISTENCY.md#failures).
         #
         # The alert fires at an offset of 5 seconds, because a clock that is 5 seconds fast and one that is 5 seconds
         # slow are 10 seconds apart. If clocks differ by more than that, a restore of
