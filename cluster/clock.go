@@ -101,7 +101,7 @@ func (c *majorityClock) report(id raft.ServerID, ms int64) {
 	c.updateBounds()
 }
 
-// noteLogTime notes the timestamp of the log's last command.
+// noteLogTime notes the timestamp of the log's last command. It also takes account of changed voters.
 func (c *majorityClock) noteLogTime(ms int64) {
 	c.mu.Lock()
 	c.reachedMs = max(c.reachedMs, c.backToOrigin(ms))
@@ -128,7 +128,8 @@ func (c *majorityClock) updateBounds() {
 			agreeing++
 		}
 	}
-	if agreeing > (len(others)+1)/2 {
+	// A node that is joining knows no other voters yet, and must not take its own clock for an agreement.
+	if len(others) > 0 && agreeing > (len(others)+1)/2 {
 		c.reachedMs = ownMs
 	}
 	b := boundsOf(reports, len(others), votes)
@@ -164,13 +165,14 @@ func boundsOf(reports []int64, others int, votes bool) *clockBounds {
 	return b
 }
 
-// compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups, and for
-// the moment at which it is elected. A leader gets further reports from diskRole's questions.
+// compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups and
+// facts, and for the moment at which it is elected. A leader gets further reports from diskRole's questions.
 func (g *Group) compareClocks(ctx context.Context) {
 	for {
+		last, _ := g.entries.LastIndex()
+		g.clock.noteLogTime(g.ProposedMs(last))
 		g.roster.progress(ctx, g.replica.otherVoters())
-		g.clock.updateBounds() // the voters may have changed
-		g.clock.now()          // logs a wrong clock
+		g.clock.now() // logs a wrong clock
 		if !contract.Pause(ctx, g.o.TickInterval) {
 			return
 		}

@@ -171,3 +171,28 @@ func TestALeaderThatBecomesTheSoleVoterKeepsWriting(t *testing.T) {
 	next.clock.updateBounds()
 	c.write("d", "x")
 }
+
+// The follower has never seen the other clock agree with its own, so only its log can break the tie.
+func TestARestartedFollowerDoesNotAdoptASlowClock(t *testing.T) {
+	c := newClockedCluster(t)
+	c.start("n1", 2, "n1", "n2")
+	c.start("n2", 2, "n1", "n2")
+	c.allReady()
+	slow, follower := c.leader(), c.follower()
+	c.stop(follower.id)
+	c.offsets[slow.id].Store(int64(-fortyDays))
+	follower = c.start(follower.id, 2, "n1", "n2")
+	waitFor(t, "it has compared the clocks", follower.clock.compared.Load)
+	if off := time.Until(follower.Now()); off.Abs() > clockTolerance {
+		t.Errorf("the follower's time is off by %v", off)
+	}
+}
+
+func TestAJoiningNodeHasReachedNoTime(t *testing.T) {
+	ahead := func() time.Time { return time.Now().Add(fortyDays) }
+	clock := newMajorityClock(ahead, &replica{}, slog.New(slog.DiscardHandler))
+	clock.updateBounds()
+	if clock.reachedMs != 0 {
+		t.Errorf("its own clock counts as the cluster's: %v", time.UnixMilli(clock.reachedMs))
+	}
+}

@@ -20,7 +20,8 @@ const lostLeaderKey = "raft.transition.heartbeat_timeout"
 var (
 	raftCounters = []raftMetric{
 		{"raft.state.candidate", "became_candidate_total", "Times this node stood for election."},
-		{lostLeaderKey, "heartbeat_timeouts_total", "Times this node lost its leader."},
+		{lostLeaderKey, "heartbeat_timeouts_total",
+			"Times this node started an election because it had lost its leader."},
 		{"raft.transition.leader_lease_timeout", "lease_timeouts_total",
 			"Times this leader stepped down because it heard no quorum."},
 	}

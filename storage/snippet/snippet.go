@@ -310,7 +310,7 @@ type ListQuery struct {
 	UpdatedSince, UpdatedBefore *int64
 	// BySaved uses Document.SavedMs instead of UpdatedMs, both for UpdatedSince and UpdatedBefore and for sorting. A
 	// node of an older release ignores BySaved. Its result is still right, because its shard has no backdated
-	// documents. For the sake of such nodes, cursors don't depend on BySaved.
+	// documents. For the sake of such nodes, a cursor isn't bound to BySaved, nor to the times of creation beside it.
 	BySaved bool `json:",omitempty"`
 	// CreatedSince and CreatedBefore bound the time of creation.
 	CreatedSince, CreatedBefore *int64 `json:",omitempty"`

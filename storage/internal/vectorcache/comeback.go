@@ -95,8 +95,8 @@ func (c *Cache) noteTooLarge(set *cachedSet) {
 	}
 }
 
-// count records a change of an absent collection. Without the set, a new vector can't be told from a replaced one, so it
-// counts as both.
+// count records a change of an absent collection. Without the set, a new vector can't be told from a replaced one, so
+// it counts as both.
 func (a *absentee) count(change Change) {
 	a.fileLife--
 	if change.Vector == nil {
@@ -173,8 +173,8 @@ func (c *Cache) startReturn(waiting []*absentee) {
 	}
 }
 
-// startWhole starts the load of an absent collection, or returns nil if there is no room. Beside the free memory, it may
-// take extra bytes, which must be reclaimable.
+// startWhole starts the load of an absent collection, or returns nil if there is no room. Beside the free memory, it
+// may take extra bytes, which must be reclaimable.
 func (c *Cache) startWhole(a *absentee, extra int64) *load {
 	free := c.loadLimit() - c.used
 	need := a.residentBytes()

@@ -2,8 +2,9 @@ package vectorcache
 
 import "slices"
 
-// state is a collectionState or an ownerState. A set has one from the start of its load until it leaves the cache. While
-// a set is loaded again, the old set and the new set each have their own. DESIGN.md says what causes each transition.
+// state is a collectionState or an ownerState. A set has one from the start of its load until it leaves the cache.
+// While a set is loaded again, the old set and the new set each have their own. DESIGN.md says what causes each
+// transition.
 type state interface {
 	// inCache reports whether searches can use a set in this state.
 	inCache() bool

@@ -32,8 +32,8 @@ type nodeCheck struct {
 }
 
 // verify checks that a node has what the run has written. It reads each acknowledged document, and compares its
-// revision, texts and vectors with the written ones. It then checks that a listing has each of these documents once, and
-// no document that wasn't written.
+// revision, texts and vectors with the written ones. It then checks that a listing has each of these documents once,
+// and no document that wasn't written.
 func (r *workflowRun) verify(ctx context.Context, node Node) NodeVerification {
 	c := &nodeCheck{workflowRun: r, opts: r.at(node, client.AtIndex(0))}
 	c.out.Node = node

@@ -138,8 +138,8 @@ func (s *folderSync) matchTexts(versions []*version, docs []*storedDocument) {
 
 // matchLeads matches table rows by their leads. A row's lead is the first paragraph of its text, without the further
 // cells, which may have changed or may not have been stored by an earlier release. A row matches a stored row of the
-// same file if no other unmatched row of that file has this lead. Failing that, the same rule applies to the stored rows
-// of all files that are gone.
+// same file if no other unmatched row of that file has this lead. Failing that, the same rule applies to the stored
+// rows of all files that are gone.
 func (s *folderSync) matchLeads(versions []*version, docs []*storedDocument) {
 	type leadKey struct{ file, lead string } // file is "" for all files that are gone
 	byLead := map[leadKey][]*storedDocument{}

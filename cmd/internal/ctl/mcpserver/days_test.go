@@ -50,6 +50,7 @@ func TestHitsFromTheAskedPeriodAreNotWeak(t *testing.T) {
 	a := m.agent(inZone(9))
 	a.must("search", toolInput{"query": vague}, "all matches are weak")
 	a.must("search", toolInput{"query": vague, "around": "2026-03-05"}, "all matches are weak")
+	a.must("search", toolInput{"query": vague, "around": "2026"}, "all matches are weak")
 	a.must("search", toolInput{"query": vague, "around": "2026-03-03", "limit": 1}, "Stripe", "!weak")
 	a.must("search", toolInput{"query": vague + " on 3 March 2026?", "limit": 1}, "Stripe", "!weak")
 	a.must("search", toolInput{"query": vague, "around": "2026-03-03"}, `"weak":true`, "!all matches are weak")

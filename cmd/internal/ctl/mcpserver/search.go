@@ -152,13 +152,18 @@ func (m *memories) search(ctx context.Context, c caller, in searchInput) (*searc
 }
 
 // isFromAskedPeriod reports whether a fact was created in the period of "around", or else of the query's dates. Without
-// the user's time, it reports false, because the period may then be the wrong day.
+// the user's time, it reports false, because the period may then be the wrong day. It does so too for a period of more
+// than about a week, which says too little about a fact.
 func isFromAskedPeriod(f *wire.Fact, request *wire.RecallInput, understood *wire.Understood) bool {
 	asked := request.Around
 	if asked == nil && understood != nil {
 		asked = understood.Around
 	}
 	if request.Now.IsZero() || asked == nil || asked.From == nil || asked.To == nil {
+		return false
+	}
+	const longestPeriod = 8 * 24 * time.Hour
+	if asked.To.Sub(asked.From.Time) > longestPeriod {
 		return false
 	}
 	return !f.CreatedAt.Before(asked.From.Time) && f.CreatedAt.Before(asked.To.Time)

@@ -54,6 +54,7 @@ func ParseLocal(text string, now time.Time) (Period, error) {
 type parser struct {
 	now         time.Time // its location decides when days begin
 	agesAreDays bool
+	inRange     bool // the text is one end of a range, where "a year ago" is a day and not a whole year
 }
 
 func (r parser) parse(text string) (Period, error) {
@@ -61,6 +62,7 @@ func (r parser) parse(text string) (Period, error) {
 	if p, ok := r.parseOne(text); ok {
 		return p, nil
 	}
+	r.inRange = true
 	for _, separator := range []string{"..", " to ", "/"} {
 		from, to, _ := strings.Cut(text, separator)
 		first, firstOK := r.parseOne(from)
@@ -102,7 +104,7 @@ func (r parser) parseOne(text string) (Period, bool) {
 	}
 	age, saysAgo := strings.CutSuffix(text, " ago")
 	p, ok := r.parseAgo(age)
-	if ok && saysAgo && r.agesAreDays {
+	if ok && saysAgo && r.agesAreDays && !r.inRange {
 		p = r.widen(p, age)
 	}
 	return p, ok

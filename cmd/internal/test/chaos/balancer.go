@@ -36,6 +36,8 @@ type balancer struct {
 	mu       sync.Mutex // guards what follows, and the backends' state
 	backends []*backend
 	stats    balancerStats
+	// favorite is the address of a backend that gets all new connections while it is ready, or "".
+	favorite string
 }
 
 // backend is a node as the balancer sees it.
@@ -147,6 +149,9 @@ func (b *balancer) counts() balancerStats {
 	return b.stats
 }
 
+// favor sets b.favorite.
+func (b *balancer) favor(addr string) { b.locked(func() { b.favorite = addr }) }
+
 func (b *balancer) locked(f func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -216,7 +221,14 @@ func (b *balancer) reserve(except []*backend) (best *backend) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, to := range b.backends {
-		if to.ready && !slices.Contains(except, to) && (best == nil || to.connections < best.connections) {
+		if !to.ready || slices.Contains(except, to) {
+			continue
+		}
+		if to.addr == b.favorite {
+			best = to
+			break
+		}
+		if best == nil || to.connections < best.connections {
 			best = to
 		}
 	}

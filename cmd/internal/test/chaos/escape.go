@@ -29,7 +29,10 @@ func (e *escapes) isolate(n *proctest.Node, hold time.Duration, cut func()) erro
 		time.Sleep(hold)
 		return nil
 	}
-	if err := proctest.Until(recoverWait, func() error { return e.attractClient(n) }); err != nil {
+	e.balancer.favor(n.HTTPAddr) // there may be fewer connections than nodes
+	err := proctest.Until(recoverWait, func() error { return e.attractClient(n) })
+	e.balancer.favor("")
+	if err != nil {
 		return fmt.Errorf("for %v without a fault, %w", recoverWait, err)
 	}
 	began := time.Now()

@@ -32,8 +32,8 @@ const (
 // reportFunc records one system's figure in a row of the table.
 type reportFunc func(row, figure string)
 
-// BenchmarkIllNode is `make bench-illness`. It measures how one killed, frozen, slow or distant node affects the clients
-// of the other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
+// BenchmarkIllNode is `make bench-illness`. It measures how one killed, frozen, slow or distant node affects the
+// clients of the other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
 func BenchmarkIllNode(b *testing.B) {
 	if os.Getenv("SNIPDB_COMPARE_ILLNESS") == "" {
 		b.Skip("make bench-illness runs it")
