@@ -266,6 +266,7 @@ func (r *pageReader) dropRecreated(ctx context.Context, b *feed.Batch) error {
 				return err
 			}
 			if found.Document != nil && found.Document.Owner == c.Owner {
+				b.More = true // the new document may be younger than this page's view of its shard
 				continue
 			}
 		}

@@ -417,3 +417,17 @@ func TestAChangeInAnyShardWakesAConsumer(t *testing.T) {
 		}
 	}
 }
+
+// The document may have been created again after its shard was read. A consumer that stopped at this page would have
+// neither the deletion nor the new document, and take itself for caught up.
+func TestAPageThatDropsADeletionHasMore(t *testing.T) {
+	t.Parallel()
+	n := startNodes(t, Default, "b")[0]
+	n.propose(put("d", "again", ""))
+	r := &pageReader{reads: n.shards.reads, g: n, in: &feed.Request{Collection: "c"}}
+	b := &feed.Batch{Changes: []feed.Change{{ID: "d", MaybeElsewhere: true}}}
+	must(t, r.dropRecreated(t.Context(), b))
+	if len(b.Changes) != 0 || !b.More {
+		t.Errorf("%d changes are left; more: %v", len(b.Changes), b.More)
+	}
+}
