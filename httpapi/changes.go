@@ -100,7 +100,7 @@ func (x *exchange) nextChanges(in *feed.Request, waited, last bool) (*reply, err
 	acceptsStale := x.params.Get(wire.ParamConsistency) == string(contract.Local)
 	if waitedInFull && !acceptsStale {
 		// A node that is cut off from its leader must not report "no changes" for ever, or no consumer would fail over.
-		if err := x.s.backend.Ready(); err != nil && !errors.Is(err, contract.ErrNoVote) {
+		if err := x.s.readyWithoutVote(); err != nil {
 			return nil, err
 		}
 	}

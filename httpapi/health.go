@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -59,6 +60,14 @@ func getReady(c *call) (*reply, error) {
 	}
 	c.g.Writer.Header().Set("Retry-After", "1")
 	return &reply{status: http.StatusServiceUnavailable, body: ready}, nil
+}
+
+// readyWithoutVote is Backend.Ready for work that needs no vote, such as forwarding writes or reading the feed.
+func (s *service) readyWithoutVote() error {
+	if err := s.backend.Ready(); !errors.Is(err, contract.ErrNoVote) {
+		return err
+	}
+	return nil
 }
 
 // awaitConsistency waits until this node could serve a read with that consistency, for at most maxReadyWait.

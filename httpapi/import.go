@@ -153,20 +153,12 @@ func (x *exchange) admitStream(permit *importPermit) error {
 	if err != nil {
 		return err
 	}
-	err = x.readyToForward()
+	err = x.s.readyWithoutVote()
 	// A new leader admits writes a moment before it is ready. A linearizable read waits for just that.
 	if contract.NeedsNextLeader(err) && x.awaitConsistency(contract.Consistency{Level: contract.Linearizable}) == nil {
-		err = x.readyToForward()
+		err = x.s.readyWithoutVote()
 	}
 	return err
-}
-
-// readyToForward is Backend.Ready for a task that needs no vote.
-func (x *exchange) readyToForward() error {
-	if err := x.s.backend.Ready(); !errors.Is(err, contract.ErrNoVote) {
-		return err
-	}
-	return nil
 }
 
 // checkCollectionExists refuses an import with create_collection=false as a whole if there is no collection. If the

@@ -169,20 +169,21 @@ func (s *Server) Shutdown(ctx context.Context) error {
 func (s *Server) awaitFirstRequests(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, firstRequestWait)
 	defer cancel()
-	for waited := false; ; waited = true {
-		found := false
-		for range s.unused.Range {
-			found = true
-			break
-		}
-		if !found && !waited {
-			return
-		}
-		// Pause once more after the last one, because net/http reports a request just before it checks for a shutdown.
-		if !contract.Pause(ctx, firstRequestWait/100) || !found {
-			return
-		}
+	const poll = firstRequestWait / 100
+	if !s.hasUnused() {
+		return
 	}
+	for s.hasUnused() && contract.Pause(ctx, poll) {
+	}
+	// Pause once more, because net/http reports a request just before it checks for a shutdown.
+	contract.Pause(ctx, poll)
+}
+
+func (s *Server) hasUnused() bool {
+	for range s.unused.Range {
+		return true
+	}
+	return false
 }
 
 // connContext dates a connection, and marks it if it was opened when only reserved ones were left.
