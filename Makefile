@@ -396,7 +396,7 @@ COMPARE = go test $(GOFLAGS_ALL) -count 1 -v -timeout 60m -run '^$$' -benchtime 
 MEASURED = $(abspath $(or $(WITH),bin/snipdb))
 
 # bench-postgres and bench-cozo need Postgres 17 or newer with pgvector, and say how to install them. They keep their
-# data in /var/tmp, because /tmp may be in memory, where an fsync costs nothing. deploy/manual/reference/METHODS.md
+# data in /var/tmp, because /tmp may be in memory, where an fsync costs nothing. cmd/internal/test/compare/README.md
 # explains the variables.
 COMPARE_POSTGRES = SNIPDB_COMPARE_PROGRAMS='$(abspath $(POSTGRES))' SNIPDB_COMPARE_TEXTS='$(abspath $(TEXTS))' \
 	SNIPDB_COMPARE_SCALE='$(SCALE)' PROCTEST_SNIPDB='$(MEASURED)' TMPDIR="$${TMPDIR:-/var/tmp}" \
@@ -411,7 +411,7 @@ bench-cozo: $(if $(WITH),setup,build) ## 16 workers store documents in CozoDB, P
 		SNIPDB_COMPARE_COZO=$$python $(COMPARE_POSTGRES) -bench '^BenchmarkCozo$$'
 
 # DATA is a folder with public data sets. If a file is missing there, the programs say where it comes from.
-DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. deploy/manual/reference/METHODS.md says where to get the data sets))
+DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. cmd/internal/test/compare/README.md says where to get the data sets))
 
 bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Chroma and three libraries; DATA=folder RUNS=1
 	@python=$$(httpapi/clients/python/venv.sh $(SEARCH)/requirements.txt) && \
