@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	manualIndex = "deploy/manual/README.md"
-	upgradePage = "deploy/manual/UPGRADE.md"
+	manualIndex  = "deploy/manual/README.md"
+	upgradePage  = "deploy/manual/UPGRADE.md"
+	releasesPage = "deploy/manual/reference/RELEASES.md"
 )
 
 // forwardingPages are named by URLs in released alert rules and error messages. Each only links to its successor.
@@ -27,6 +28,7 @@ var (
 	heading    = regexp.MustCompile(`(?m)^#+ (.*)$`)
 	notInLink  = regexp.MustCompile(`[^\p{L}\p{N} _-]`) // what GitHub leaves out of a heading's anchor
 	commitHash = regexp.MustCompile(`\b[0-9a-f]{7,8}\b`)
+	releaseRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\|") // in the table at the top of releasesPage
 )
 
 // link is the path of a file from the top of the repository, and the anchor of one of its headings, if any.
@@ -128,13 +130,30 @@ func TestTheIndexListsEveryPageOfTheManual(t *testing.T) {
 	}
 }
 
-// Pages describe today's product.
-func TestOnlyTheUpgradePageNamesCommits(t *testing.T) {
-	exempt := []string{upgradePage, "deploy/manual/reference/RELEASES.md"}
-	for _, page := range filesThat(t, func(name string) bool { return isPage(name) && !slices.Contains(exempt, name) }) {
+// lastRelease returns the first release in the table of releasesPage, which lists the newest first.
+func lastRelease(t *testing.T) string {
+	t.Helper()
+	table, _, _ := strings.Cut(read(t, releasesPage), "\n## ")
+	row := releaseRow.FindStringSubmatch(table)
+	if row == nil {
+		t.Fatalf("%s doesn't begin with a table of releases", releasesPage)
+	}
+	return row[1]
+}
+
+// Pages describe today's product. Only releasesPage names commits, except that upgradePage names the last release,
+// from which its steps start.
+func TestOnlyTheReleasesPageNamesOlderCommits(t *testing.T) {
+	last := lastRelease(t)
+	if !strings.Contains(read(t, upgradePage), last) {
+		t.Errorf("%s doesn't name the last release, %s", upgradePage, last)
+	}
+	for _, page := range filesThat(t, func(name string) bool { return isPage(name) && name != releasesPage }) {
 		for _, word := range commitHash.FindAllString(read(t, page), -1) {
-			if strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
-				t.Errorf("%s names the commit %s; link to %s instead", page, word, upgradePage)
+			isCommit := strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789")
+			isAllowed := page == upgradePage && word == last
+			if isCommit && !isAllowed {
+				t.Errorf("%s names the commit %s; move that passage to %s", page, word, releasesPage)
 			}
 		}
 	}
