@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -20,9 +21,13 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-const repositoryRoot = "../../../.."
+const (
+	repositoryRoot = "../../../.."
+	memoryPage     = "deploy/manual/MEMORY.md"
+)
 
 var (
 	exampleBlock = regexp.MustCompile("(?s)```(sh|python|js|go)\n(.*?)```")
@@ -30,6 +35,8 @@ var (
 	promisedHit = regexp.MustCompile(`(?:#|//) finds "(.*)"`)
 	// setupBlock begins a block that builds, installs or starts what the tests bring themselves.
 	setupBlock = regexp.MustCompile(`^(make |python3 -m venv |snipdb serve |snipdb prepare )`)
+	// startedModel is the model of the node that a page starts.
+	startedModel = regexp.MustCompile(`(?m)^snipdb serve --model (\S+)$`)
 )
 
 // userGuides are the pages whose examples work on the nodes of `make run`. The quick start comes last, because it kills
@@ -39,7 +46,7 @@ var userGuides = []string{
 	"deploy/manual/CONCEPTS.md",
 	"deploy/manual/DOCUMENTS.md",
 	"deploy/manual/SEARCH.md",
-	"deploy/manual/MEMORY.md",
+	memoryPage,
 	"deploy/manual/MCP.md",
 	"deploy/manual/FILES.md",
 	movingPage,
@@ -55,12 +62,8 @@ var userGuides = []string{
 func TestExamplesOfTheUserGuides(t *testing.T) {
 	const model, reranker = "sentence-transformers/all-MiniLM-L6-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"
 	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "the manual's examples")
-	for _, name := range []string{model, reranker} {
-		pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", name)
-		if output, err := pull.CombinedOutput(); err != nil {
-			t.Skipf("%s can't be downloaded: %v\n%s", name, err, output)
-		}
-	}
+	pullOrSkip(t, model)
+	pullOrSkip(t, reranker)
 	c := proctest.Start(t, proctest.Options{Args: []string{"--model", model, "--reranker", reranker}})
 	for _, page := range userGuides {
 		t.Run(filepath.Base(page), func(t *testing.T) {
@@ -82,16 +85,80 @@ func TestExamplesOfTheUserGuides(t *testing.T) {
 	}
 }
 
-// The guide needs no model, and promises that its examples work with shards.
+// The memory guide works on the nodes of `make run`, but also starts a node with another model. That model has other
+// hits and relevances, so the examples must hold for it too.
+//
+//test:clients
+func TestMemoryGuideWithItsOwnModel(t *testing.T) {
+	started := startedModel.FindStringSubmatch(readRepositoryFile(t, memoryPage))
+	if started == nil {
+		t.Fatalf("%s starts no node with a model", memoryPage)
+	}
+	python := apitest.Python(t, filepath.Join(qdrantTests, "requirements-dev.txt"), "the manual's examples")
+	pullOrSkip(t, started[1])
+	c := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--model", started[1]}})
+	term := newTerminal(t, proctest.URLs(c.Nodes))
+	for _, block := range exampleBlocks(t, memoryPage) {
+		term.runExample(c, python, block[1], block[2])
+	}
+}
+
+// pullOrSkip downloads a model, and skips the test if it can't.
+func pullOrSkip(t *testing.T, model string) {
+	t.Helper()
+	pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", model)
+	if output, err := pull.CombinedOutput(); err != nil {
+		t.Skipf("%s can't be downloaded: %v\n%s", model, err, output)
+	}
+}
+
+// The guide needs no model, and promises that its examples work with shards. Its program in Go is on the Go client's
+// page.
 //
 //test:clients
 func TestSharingGuideOnTwoShards(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	first := proctest.URLs(c.Nodes[:1])
 	term := newTerminal(t, proctest.URLs(c.AddShard("b", 1)))
 	term.question = "office"
+	var withToken string
 	for _, block := range exampleBlocks(t, "deploy/manual/SHARING.md") {
+		if strings.HasPrefix(block[2], "snipctl token create ") {
+			withToken = block[2]
+			continue
+		}
 		term.runExample(c, "", block[1], block[2])
 	}
+
+	program := regexp.MustCompile("(?s)```go\n(package main\n.*?)```").
+		FindStringSubmatch(readRepositoryFile(t, "httpapi/client/README.md"))
+	if withToken == "" || program == nil {
+		t.Fatal("the example with a token or the program in Go is missing")
+	}
+	term.runGo(program[1])
+
+	// The example with a token comes last, because the other examples send none. It uses the shard default, because
+	// the other shard stays open to everybody until it has learned of the first token.
+	term = newTerminal(t, first)
+	term.env = append(term.env, "SNIPCTL_TOKEN="+term.createToken("snipctl token create --role admin"))
+	create, search, _ := strings.Cut(withToken, "\n")
+	token := term.createToken(create)
+	term.run(strings.ReplaceAll(search, "TOKEN", token))
+	term.run(`hits=$(snipctl search wiki plans --token ` + token + `); [[ $hits != *resign* ]]`)
+}
+
+// createToken runs a command `snipctl token create`, and returns the token.
+func (term *terminal) createToken(command string) string {
+	term.t.Helper()
+	output, err := term.command(command + " -o json").Output()
+	if err != nil {
+		term.t.Fatalf("%s: %v", command, err)
+	}
+	var created wire.Token
+	if err := json.Unmarshal(output, &created); err != nil {
+		term.t.Fatalf("%s: %v", command, err)
+	}
+	return created.Token
 }
 
 // runExample runs one block of a guide.
