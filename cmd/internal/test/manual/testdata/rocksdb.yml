@@ -4,12 +4,12 @@ block_cache_bytes:
   symptoms: >-
     too small: `snipdb_storage_block_cache_misses_total{kind="data"}` grows nearly as fast as the hits
 write_buffer_manager_bytes:
-  meaning: "total size of all memtables; at the limit the oldest is flushed"
+  meaning: "total size of all memtables; at this limit, the oldest memtable is flushed"
   symptoms: >-
     too small: many small flushes raise `snipdb_storage_l0_files`; too large: `snipdb_process_held_memory_bytes` nears
     its limit
 rate_limiter_bytes_per_sec:
-  meaning: "I/O limit of flushes and compactions, so that they don't delay the Raft log; 0: none"
+  meaning: "I/O limit of flushes and compactions, so that they don't delay the Raft log; 0 means no limit"
   symptoms: >-
     too low: `snipdb_storage_rate_limiter_drains_total` and `snipdb_storage_pending_compaction_bytes` grow; too high:
     `snipdb_cluster_log_write_seconds` peaks during compactions
@@ -28,7 +28,7 @@ max_total_wal_size:
     too large: slow restarts, because `snipdb_storage_wal_bytes` is read again; too small: many small files in
     `snipdb_storage_l0_files`
 max_open_files:
-  meaning: "open data files; -1: all. Must be below the process's limit"
+  meaning: "how many data files stay open; -1 means all. Must be below the process's limit of open files"
   symptoms: >-
     too small: `snipdb_storage_file_opens_total` grows with reads; too large: `process_open_fds` nears `process_max_fds`
 compaction_readahead_size:
@@ -83,12 +83,13 @@ max_bytes_for_level_base:
 compression:
   meaning: "compression of all levels but the last"
   symptoms: >-
-    useless: `snipdb_storage_level_bytes` is hardly smaller than without; too strong: compactions use much CPU
+    useless: `snipdb_storage_level_bytes` is hardly smaller than without compression; too strong: compactions use much
+    CPU
 bottommost_compression:
   meaning: "compression of the last level, which holds most of the data"
   symptoms: >-
-    too weak: the last of `snipdb_storage_level_bytes` is too large for the disk; too strong: reads and compactions use
-    much CPU
+    too weak: the last level in `snipdb_storage_level_bytes` is too large for the disk; too strong: reads and
+    compactions use much CPU
 min_blob_size:
   meaning: "smallest value stored in a blob file; a vector has 4 bytes per dimension"
   symptoms: >-
@@ -100,27 +101,27 @@ blob_file_size:
     too large: `snipdb_storage_blob_garbage_bytes` stays high; too small: thousands of .blob files
 blob_garbage_collection_age_cutoff:
   meaning: >-
-    share of the oldest blob files that each compaction rewrites, with garbage or without; with 0, the node rewrites
-    them when a fifth of its files is garbage
+    share of the blob files, oldest first, that compactions rewrite even if they hold no garbage; with 0, the node
+    rewrites blob files only when a fifth of its files is garbage
   symptoms: >-
     too low: `snipdb_storage_blob_garbage_bytes` stays above half of `snipdb_storage_blob_bytes`; too high:
     `snipdb_storage_blob_relocated_bytes_total` grows as fast as `snipdb_storage_blob_written_bytes_total`
 blob_garbage_collection_force_threshold:
-  meaning: "share of garbage in the oldest blob files that forces a compaction; setting it makes the default cutoff 0.25"
+  meaning: "share of garbage in the oldest blob files that forces a compaction; if set, the age cutoff defaults to 0.25"
   symptoms: >-
     too high: `snipdb_storage_blob_garbage_bytes` stays high; too low: `snipdb_storage_blob_relocated_bytes_total` keeps
     growing
 block_size:
   meaning: "size of a block before compression, the smallest unit read from disk"
   symptoms: >-
-    too large: `snipdb_storage_block_cache_misses_total{kind="data"}` grows with a full cache; too small: the same for
-    the kind index
+    too large: `snipdb_storage_block_cache_misses_total{kind="data"}` grows with a full cache; too small: the misses of
+    the kind index grow with a full cache
 bloom_bits_per_key:
-  meaning: "size of the Bloom filters; 10 bits give 1 % false positives, 0 is none"
+  meaning: "size of the Bloom filters; 10 bits give 1 % false positives, and 0 turns the filters off"
   symptoms: >-
     too small: `snipdb_storage_bloom_positives_total` minus `snipdb_storage_bloom_true_positives_total` exceeds 2 % of
     `snipdb_storage_bloom_useful_total`
 partition_filters:
   meaning: "split indexes and filters, so that large ones needn't be in memory as a whole"
   symptoms: >-
-    false with large files: `snipdb_storage_block_cache_misses_total{kind="filter"}` costs megabytes each
+    false with large files: each miss in `snipdb_storage_block_cache_misses_total{kind="filter"}` reads megabytes
