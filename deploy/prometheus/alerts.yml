@@ -25,8 +25,8 @@ groups:
         #   nodes can't reach it.
         # - The node has found no cluster: compare its `--join` and `--bootstrap-expect` with the other nodes' settings.
         # - The node was removed from the cluster, or its shard was drained or removed: stop the node.
-        # - The node reports another problem with its shard: look up the message for a [new node](reference/JOINING.md)
-        #   or a [restored node](RUNBOOK.md#a-restore-of-shards-fails).
+        # - The node reports another problem with its shard: look up the message for a
+        #   [new node](RUNBOOK.md#a-node-of-a-new-shard-doesnt-join) or a [restored node](RUNBOOK.md#a-restore-of-shards-fails).
         # - The node's cluster was replaced:
         #   [another cluster has the same data](RUNBOOK.md#two-clusters-have-the-same-data), so this node has stopped
         #   serving.
@@ -39,7 +39,7 @@ groups:
           description: "The process runs but serves no requests: it has no leader, looks for its cluster, or installs a snapshot."
           runbook_url: deploy/manual/ALERTS.md#snipdbnodenotready
       - alert: SnipdbNoLeader
-        # It is normal to have no leader for a few seconds after a leader dies. To elect a new one, more than half of
+        # After a leader dies, the other voters normally elect a new one within seconds. To do so, more than half of
         # the voters must be up and reach each other's Raft ports. Start the voters that are down, then look for refused
         # connections and slow disks in the logs.
         expr: max by (cluster, group) (snipdb_cluster_leader_known) == 0
@@ -90,8 +90,9 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbsecondcluster
       - alert: SnipdbLeaderFlapping
         # Look at log sync latency and CPU on the nodes that lose leadership. Typical causes are slow disks,
-        # overcommitted CPUs, paused virtual machines and packet loss. Longer `--heartbeat-timeout` and
-        # `--election-timeout`, the same on all nodes, help. The price is a slower failover if the leader freezes or vanishes.
+        # overcommitted CPUs, paused virtual machines and packet loss. It also helps to raise `--heartbeat-timeout` and
+        # `--election-timeout`, to the same values on all nodes. The price is a slower failover if the leader freezes or
+        # vanishes.
         expr: sum by (cluster, group) (round(increase(snipdb_cluster_leaderships_total[15m]))) > 3
         labels:
           severity: warning
@@ -856,8 +857,8 @@ groups:
         # Run a time service (chrony, systemd-timesyncd) on this node. If the alert fires for all nodes, Prometheus' own
         # clock may be the wrong one: `snipctl doctor` compares the nodes with each other. Timestamps that this node
         # assigned as the leader (`created_at`, `updated_at`) stay as they are; a
-        # [point-in-time restore](BACKUP.md#restore) corrects for the offset. A clock that is more than a minute from the
-        # majority's [dates no writes](CONSISTENCY.md#failures).
+        # [point-in-time restore](BACKUP.md#restore) corrects for the offset. If a node's clock differs from the
+        # majority's clocks by more than a minute, the node [dates writes by the majority's time](CONSISTENCY.md#failures).
         #
         # The alert fires at an offset of 5 seconds, because a clock that is 5 seconds fast and one that is 5 seconds
         # slow are 10 seconds apart. If clocks differ by more than that, a restore of
@@ -906,7 +907,8 @@ groups:
           description: "The end of its log says why."
           runbook_url: deploy/manual/ALERTS.md#snipdbrestarting
       - alert: SnipdbCertificateExpiresSoon
-        # [Renew the certificate](CLUSTER.md#renew-the-certificates). The node uses the new files without a restart.
+        # [Renew the certificate](CERTIFICATES.md#renew-the-certificates). The node uses the new files without a
+        # restart.
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 30
         labels:
@@ -916,8 +918,8 @@ groups:
           description: "After that, other nodes and clients refuse to talk to it."
           runbook_url: deploy/manual/ALERTS.md#snipdbcertificateexpiressoon
       - alert: SnipdbCertificateExpires
-        # Less than a week is left, so [renew the certificate](CLUSTER.md#renew-the-certificates) now. The same commands
-        # work if it has already expired.
+        # Less than a week is left, so [renew the certificate](CERTIFICATES.md#renew-the-certificates) now. The same
+        # commands work if the certificate has already expired.
         expr: >-
           (snipdb_certificate_expiry_timestamp_seconds - time()) / 86400 < 7
         labels:

@@ -390,8 +390,8 @@ func TestTheUsersSettingsReachTheNodes(t *testing.T) {
 	}
 }
 
-// These are the steps of SECURITY.md, on a CA that was made by hand. After each, the nodes that have their new folders
-// and those that don't yet must trust each other.
+// These are the steps of CERTIFICATES.md, on a CA that was made by hand. After each, the nodes that have their new
+// folders and those that don't yet must trust each other.
 func TestReplacingTheCA(t *testing.T) {
 	begin(t)
 	must(t, certs.CreateCA("prod/ca", "prod/ca/ca.key", time.Hour))

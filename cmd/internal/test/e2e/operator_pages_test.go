@@ -18,9 +18,11 @@ import (
 // examples that need Docker or Kubernetes.
 
 const (
-	securityPage = "deploy/manual/SECURITY.md"
-	shardsPage   = "deploy/manual/SHARDS.md"
-	runbookPage  = "deploy/manual/RUNBOOK.md"
+	certificatesPage = "deploy/manual/CERTIFICATES.md"
+	networkPage      = "deploy/manual/NETWORK.md"
+	securityPage     = "deploy/manual/SECURITY.md"
+	shardsPage       = "deploy/manual/SHARDS.md"
+	runbookPage      = "deploy/manual/RUNBOOK.md"
 )
 
 func TestInstallPage(t *testing.T) {
@@ -89,13 +91,18 @@ func TestSecurityPageLimitsAndErasesATenant(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	o := newOperator(t, 3)
-	o.followSections(clusterPage, "Start a cluster", "Operate", "Addresses and settings", "Run behind a proxy")
+	o.followSections(clusterPage, "Start a cluster", "Operate", "Addresses and settings")
+	o.followSections(networkPage, "Run behind a proxy")
 	o.desk.eventually("curl --cacert prod/admin/ca.crt --resolve db.example.com:8001:10.0.0.1 "+
 		"https://db.example.com:8001/readyz", "")
 
 	o.followSections(securityPage, "Tokens", "Revoke a token")
 	o.desk.eventually(o.exports+"! snipctl doc get notes hello --token "+o.values["TOKEN"], "token")
-	o.followSections(securityPage, "Separate tenants", "Set quotas", "Limit the write rate")
+	o.followSections(securityPage, "Limit a token to one owner")
+	asOwner := " --token " + o.values["TOKEN"]
+	o.expect("echo 'Ana prefers short answers.' | snipctl doc put recall profile" + asOwner)
+	o.expect("snipctl search recall answers"+asOwner, "Ana prefers short answers.")
+	o.followSections(securityPage, "Set quotas", "Limit the write rate")
 	const findText = "grep -rq 'Ana prefers' ../10.0.0.?/n?/data"
 	o.expect(findText)
 	o.followSections(securityPage, "Purge deleted data")

@@ -5,17 +5,17 @@ import (
 	"testing"
 )
 
-// The test follows the steps in SECURITY.md that replace the CA. After each step that copies files to the nodes, every
-// node must accept the administrator's requests. In the end, the nodes must refuse the administrator's old certificate,
-// and an application's token must still work.
-func TestSecurityPageReplacesALostAndAnOldCA(t *testing.T) {
+// The test follows the steps in CERTIFICATES.md that replace the CA. After each step that copies files to the nodes,
+// every node must accept the administrator's requests. In the end, the nodes must refuse the administrator's old
+// certificate, and an application's token must still work.
+func TestCertificatesPageReplacesALostAndAnOldCA(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	o := newOperator(t, 3)
 	addrs := []string{"10.0.0.1", "10.0.0.2", "10.0.0.3"}
 	o.follow(commandsUnder(t, clusterPage, "Start a cluster"))
 	replace := func(heading string) {
-		for _, command := range commandsUnder(t, securityPage, heading) {
+		for _, command := range commandsUnder(t, certificatesPage, heading) {
 			o.follow([]string{command})
 			if !strings.Contains(command, "scp ") {
 				continue

@@ -24,7 +24,7 @@ const clusterPage = "deploy/manual/CLUSTER.md"
 var backupDone = regexp.MustCompile(`"backup task done".* action=create`)
 
 // A user who isn't root runs the commands of CLUSTER.md as they are written, with their addresses and paths. The user
-// then adds a second shard, and restores both shards.
+// then adds a second shard, renews the certificates, and restores both shards.
 func TestClusterPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -56,7 +56,7 @@ func TestClusterPage(t *testing.T) {
 	const keysAndCertificates = "cat prod/*/node.key prod/*/client.key prod/ca/ca.key | cksum; cat prod/*/*.crt | cksum"
 	before := strings.Split(o.desk.must(keysAndCertificates), "\n")
 	o.values["in 1 2 3"] = "in 1 2 4 5 6 7" // the nodes that the cluster has by now
-	o.follow(section("Renew the certificates"))
+	o.followSections(certificatesPage, "Renew the certificates")
 	if after := strings.Split(o.desk.must(keysAndCertificates), "\n"); after[0] != before[0] || after[1] == before[1] {
 		t.Errorf("the checksums of keys and certificates were %q, and are %q", before, after)
 	}

@@ -183,7 +183,7 @@ if (count !== 802 || !error.message.includes("client_max_body_size")) throw new 
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }
 
-// The test runs the proxy settings in CLUSTER.md, and changes only their addresses and paths.
+// The test runs the proxy settings in NETWORK.md, and changes only their addresses and paths.
 func TestProxyPage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
@@ -200,7 +200,7 @@ func TestProxyPage(t *testing.T) {
 	c.WaitReady()
 	var shells []func(string, ...string)
 	for _, program := range []string{"nginx", "haproxy"} {
-		_, settings, _ := strings.Cut(readRepositoryFile(t, clusterPage), "```"+program+"\n")
+		_, settings, _ := strings.Cut(readRepositoryFile(t, networkPage), "```"+program+"\n")
 		settings, _, _ = strings.Cut(settings, "```")
 		addr := startProxy(t, program, strings.NewReplacer(words...).Replace(settings))
 		expect := proxyShell(t, "URL=https://"+addr, "C="+program, "SNIPCTL_TOKEN="+token,
