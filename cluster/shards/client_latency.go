@@ -10,7 +10,7 @@ import (
 )
 
 // A node chooses among another shard's nodes by the same rule and constants that clients use to choose a node. The
-// manual describes the rule in reference/ROUTING.md.
+// manual describes the rule in NETWORK.md.
 const (
 	// A node is slow if its latency exceeds slowFactor times the quickest node's latency, plus slowMargin.
 	slowFactor = 2

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file chooses nodes by their measured latency, and does no I/O. The rule is in the manual's reference/ROUTING.md.
+// This file chooses nodes by their measured latency, and does no I/O. The rule is in the manual's NETWORK.md.
 // The Python and TypeScript clients have the same constants.
 const (
 	// A node is slow if its latency exceeds slowFactor times that of the quickest node, plus slowMargin.

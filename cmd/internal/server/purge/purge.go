@@ -1,5 +1,5 @@
 // Package purge removes deleted data from the files of all nodes.
-// deploy/manual/reference/PURGE.md says where such data stays.
+// DESIGN.md says where such data stays.
 //
 // The node that gets the request coordinates the purge (coordinator.go). It stores nothing, so after a failure the
 // operator starts another. It runs four steps (steps.go), each in all shards before the next begins:

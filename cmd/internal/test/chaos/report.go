@@ -159,7 +159,7 @@ func (r *Run) Report(w io.Writer, took time.Duration) {
 	}
 }
 
-// soakReport returns the results of a soak as Markdown, for BENCHMARKS.md.
+// soakReport returns the results of a soak as Markdown.
 func (r *Run) soakReport() string {
 	table := soakTable(r.samples[r.spared[0].ID], r.samples[r.spared[1].ID])
 	return fmt.Sprintf("%s\nSeed %d, for %v: %d voters, %d calls, %d faults, %d violations.\n",

@@ -33,7 +33,7 @@ const (
 type reportFunc func(row, figure string)
 
 // BenchmarkIllNode is `make bench-illness`. It measures how one killed, frozen, slow or distant node affects the
-// clients of the other nodes. deploy/manual/reference/METHODS.md describes the scenarios.
+// clients of the other nodes. README.md describes the scenarios.
 func BenchmarkIllNode(b *testing.B) {
 	if os.Getenv("SNIPDB_COMPARE_ILLNESS") == "" {
 		b.Skip("make bench-illness runs it")

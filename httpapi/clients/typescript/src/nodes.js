@@ -1,4 +1,4 @@
-// Chooses nodes by their measured latency. The rule is in the manual's reference/ROUTING.md. Times are milliseconds.
+// Chooses nodes by their measured latency. The rule is in the manual's NETWORK.md. Times are milliseconds.
 
 /**
  * A node of the cluster.

@@ -1,4 +1,4 @@
-"""Chooses nodes by their measured latency. The rule is in the manual's reference/ROUTING.md."""
+"""Chooses nodes by their measured latency. The rule is in the manual's NETWORK.md."""
 
 from __future__ import annotations
 
