@@ -114,7 +114,7 @@ func (c *Cache) bringBack() (err error) {
 	diskRoom := c.roomForFiles()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.warming > 0 { // Warm has yet to use the files
+	if c.warming > 0 || c.ctx.Err() != nil { // Warm has yet to use the files, now or after the next start
 		return nil
 	}
 	var waiting []*absentee

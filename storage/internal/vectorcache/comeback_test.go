@@ -93,6 +93,29 @@ func TestWritingResumesAfterAnErrorAndTheFilesGiveWayMeanwhile(t *testing.T) {
 	})
 }
 
+// A stop may come while a set's first chunks are being written. The set then leaves before it knows its file, and the
+// round of writeFiles goes on.
+func TestAStopKeepsAFileThatHasJustBeenBegun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newSmallNode(t)
+		n.embed("c", comebackRows, comebackOwners, comebackDimension)
+		n.fileMu.Lock()
+		n.mu.Lock()
+		set := n.sets[setKey{coll: n.colls[0].ID, all: true}]
+		chunks := set.Unwritten()
+		n.mu.Unlock()
+		_, err := n.append(new(spillFile), set.coll, set.dimension, chunks, new(int64(writeBytes)))
+		n.fileMu.Unlock()
+		must(t, err)
+		synctest.Wait() // for the end of Warm
+		n.Free()
+		must(t, n.bringBack())
+		if len(n.filesOnDisk()) != 1 {
+			t.Errorf("after the stop, the files are %v", n.filesOnDisk())
+		}
+	})
+}
+
 func TestAStartLoadsACollectionAlthoughAnotherHasFilledTheMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		if n, _ := withSpilled(t, 150, "a", "b"); !n.has(n.colls[0]) || !n.has(n.colls[1]) {
