@@ -30,6 +30,7 @@ type shardRun struct {
 	nodes    []*proctest.Node   // of the shards that stay
 	load     *workload.Workload
 	random   *rand.Rand
+	began    time.Time
 	grown    int // number of shards that were added, and then drained or removed
 	overlap  int // the most faults while a shard is added, and again while it is drained
 }
@@ -114,14 +115,14 @@ func runShards(t *testing.T, o Options, n int) {
 	r.writePagedDocuments()
 	r.load.Start()
 	r.load.WaitWrites(5 * phaseOps) // collections can't be made while a shard is cut off
-	start := time.Now()
-	for round := 0; time.Since(start) < o.Duration && !t.Failed(); round++ {
+	r.began = time.Now()
+	for round := 0; time.Since(r.began) < o.Duration && !t.Failed(); round++ {
 		r.random.Shuffle(len(faults), func(i, j int) { faults[i], faults[j] = faults[j], faults[i] })
 		for _, f := range faults {
-			if round > 0 && time.Since(start) >= o.Duration {
+			if round > 0 && time.Since(r.began) >= o.Duration {
 				break
 			}
-			t.Logf("%v: %s", time.Since(start).Round(time.Millisecond), f.name)
+			t.Logf("%v: %s", time.Since(r.began).Round(time.Millisecond), f.name)
 			f.run(r)
 			r.cluster.WaitReady()
 			r.load.WaitWrites(phaseOps)
@@ -303,7 +304,8 @@ func (r *shardRun) awaitWithFaults(what string, check func() error) {
 		r.tb.Logf("  meanwhile: %s", f.name)
 		f.run(r)
 	}
-	wait := time.Duration(slowdown()) * proctest.Timeout
+	// A migration copies all idempotency keys, whose number grows with the run.
+	wait := time.Duration(slowdown()) * (proctest.Timeout + time.Since(r.began)/10)
 	if err := proctest.Until(wait, check); err != nil {
 		r.tb.Fatalf("%s: not after %v: %v", what, wait, err)
 	}
