@@ -19,6 +19,10 @@ const (
 	// similarRelevance is the lowest relevance of a neighbour. It is low enough to include weak hits, because a
 	// needless suggestion only costs the agent a few tokens.
 	similarRelevance = 0.4
+	// Some models, such as e5, give even unrelated texts a cosine of highCosine or more. Their relevance counts from that
+	// baseline, and a correction is only a little above it. So a hit with such a cosine needs only relevanceAtHighCosine.
+	highCosine            = 0.7
+	relevanceAtHighCosine = 0.15
 	// similarQueryBytes is how much of a long text is used as the query. An embedding model reads about that much.
 	similarQueryBytes = 1_000
 	// similarHits is how many hits the neighbours are chosen from. Many hits may be discarded, because a search can't
@@ -111,8 +115,10 @@ func isNeighbour(hit wire.Hit) bool {
 	if hit.Relevance >= similarRelevance {
 		return true
 	}
+	if hit.Similarity != nil {
+		return *hit.Similarity >= highCosine && hit.Relevance >= relevanceAtHighCosine
+	}
 	// A correction often shares only a name with the outdated fact, which gives a low relevance by words. So without
 	// vectors, one shared word is enough. Highlights don't mark stop words.
-	sharesWord := slices.ContainsFunc(hit.Highlights, func(h string) bool { return strings.Contains(h, "<em>") })
-	return hit.Similarity == nil && sharesWord
+	return slices.ContainsFunc(hit.Highlights, func(h string) bool { return strings.Contains(h, "<em>") })
 }
