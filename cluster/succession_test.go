@@ -21,8 +21,19 @@ func withLongTimers(t *testing.T) *testCluster {
 	return c
 }
 
-// kill makes a node look as if its process had ended: its port refuses connections, and its own are closed.
+// kill makes a leader look as if its process had ended: its port refuses connections, and its own are closed. First it
+// waits for the leader's own entries. One that reached a follower late could make that follower refuse the successor,
+// and the long timers would not end before the test.
 func (c *testCluster) kill(n *testNode) {
+	c.t.Helper()
+	n.waitForAddresses(c.t)
+	for _, other := range c.running() {
+		if other.Leader().ID == n.id {
+			waitFor(c.t, other.id+" has the leader's log", func() bool {
+				return other.replica.raft.Load().LastIndex() >= n.replica.raft.Load().LastIndex()
+			})
+		}
+	}
 	n.proxy.close()
 	c.net.isolate(n.id, true)
 }

@@ -2,6 +2,7 @@ package vectorcache
 
 import (
 	"bytes"
+	"errors"
 	"log/slog"
 	"os"
 	"testing"
@@ -53,6 +54,25 @@ func TestACollectionReturnsSoonAfterALowDiskWhichIsLoggedOnce(t *testing.T) {
 		n.pass(idleInterval + 2*writeInterval)
 		if lack := n.LackDisk([]snippet.Collection{*c}); !n.has(c) || len(lack) > 0 {
 			t.Errorf("later, the collection is cached: %v; it lacks %v", n.has(c), lack)
+		}
+	})
+}
+
+func TestADamagedFileIsLoggedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := withSpilled(t, 100, "c")
+		c := n.colls[0]
+		must(t, os.Truncate(n.spillPath(c.ID), int64(fileHeaderBytes)))
+		s, _ := n.snapshot(c)
+		if _, err := searchOf(s, randomVector(c.Dimension, 0)).Best(t.Context(), 1); !errors.Is(err, vector.ErrDamaged) {
+			t.Fatalf("a search of the truncated file: %v", err)
+		}
+		for range 3 {
+			n.check(c)
+			n.pass(minResidency)
+		}
+		if warnings := bytes.Count(log.Bytes(), []byte("a spill file is damaged")); warnings != 1 || !n.has(c) {
+			t.Errorf("the collection is cached: %v, and the log has %q", n.has(c), log)
 		}
 	})
 }

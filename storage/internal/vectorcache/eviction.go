@@ -263,6 +263,7 @@ func (c *Cache) reloadIfNeeded(set *cachedSet) {
 		_ = os.Remove(c.spillPath(set.coll)) // if that fails, the next set is found damaged too
 	}
 	if damaged {
+		c.opts.Log.Warn("a spill file is damaged, and is written again; check the disk", "file", c.spillPath(set.coll))
 		c.remove(set)
 	}
 	need := int64(set.Len()) * vector.BytesPerVector(set.dimension)

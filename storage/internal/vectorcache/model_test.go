@@ -224,12 +224,20 @@ func (h *history) delete(c *snippet.Collection) {
 func (h *history) changeDisk(*snippet.Collection) {
 	// Below shortDisk, no file may grow. At 0, the files are removed.
 	const shortDisk = diskShare * writeBytes
-	h.disk.Store(oneOf[int64](h.r, 0, 0, shortDisk, shortDisk+3<<20, ample, ample))
-	h.outOfSpace.Store(h.r.IntN(8) == 0)
-	h.broken.Store(h.r.IntN(8) == 0)
+	h.setDisk(oneOf[int64](h.r, 0, 0, shortDisk, shortDisk+3<<20, ample, ample), h.r.IntN(8) == 0, h.r.IntN(8) == 0)
 	if h.r.IntN(8) == 0 { // a snapshot from another node needs the room
 		must(h.t, h.RemoveFiles())
 	}
+}
+
+// setDisk changes the disk between two steps of the writer. Otherwise a step that has seen a low disk could truncate a
+// file under a search that the test takes to have an ample disk.
+func (h *history) setDisk(spare int64, outOfSpace, broken bool) {
+	h.fileMu.Lock()
+	defer h.fileMu.Unlock()
+	h.disk.Store(spare)
+	h.outOfSpace.Store(outOfSpace)
+	h.broken.Store(broken)
 }
 
 // damage overwrites a few bytes of a spill file, or truncates the file.
@@ -271,9 +279,7 @@ func (h *history) changeMemory(*snippet.Collection) {
 func (h *history) recover() {
 	h.t.Log("recover")
 	spilled, resident := h.needs()
-	h.disk.Store(ample)
-	h.outOfSpace.Store(false)
-	h.broken.Store(false)
+	h.setDisk(ample, false, false)
 	h.limit(oneOf(h.r, spilled, spilled, resident), 1)
 	searched := oneOf(h.r, h.colls, h.colls[:1], h.colls[1:2])
 	for _, c := range searched {
