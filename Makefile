@@ -284,7 +284,7 @@ lint-typescript:
 # machine, which shellcheck can't follow.
 lint-shell:
 	@if ! command -v shellcheck >/dev/null; then echo "shellcheck: it isn't installed" $(SKIPPED); exit 0; fi; \
-	shellcheck --exclude SC1091 $$(git ls-files '*.sh') && echo "shellcheck: ok"
+	shellcheck --exclude SC1091 $$(git ls-files '*.sh' '.ci/*') && echo "shellcheck: ok"
 
 ##@ Generate files
 

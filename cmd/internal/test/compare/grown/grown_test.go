@@ -7,6 +7,7 @@
 package grown
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"testing"
@@ -39,5 +40,8 @@ func pytest(t *testing.T, file string) {
 	t.Logf("%s", output)
 	if err != nil {
 		t.Fatalf("pytest: %v", err)
+	}
+	if bytes.Contains(output, []byte(" skipped")) { // pytest succeeds then, but the gate lists every skip
+		t.Skipf("pytest has skipped a test of %s", file)
 	}
 }
