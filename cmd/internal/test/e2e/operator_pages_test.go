@@ -3,7 +3,6 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -53,10 +52,7 @@ func TestModelsPage(t *testing.T) {
 	skipIfShort(t)
 	const model = "sentence-transformers/all-MiniLM-L6-v2"
 	for _, name := range []string{model, "intfloat/e5-small-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"} {
-		pull := exec.CommandContext(t.Context(), proctest.Binary(t, "snipdb"), "pull", name)
-		if output, err := pull.CombinedOutput(); err != nil {
-			t.Skipf("%s can't be downloaded: %v\n%s", name, err, output)
-		}
+		pullOrSkip(t, name)
 	}
 	t.Parallel()
 	server := proctest.Start(t, proctest.Options{Nodes: 1, Args: []string{"--model", model}}).Nodes[0]
