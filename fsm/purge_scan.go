@@ -238,7 +238,7 @@ func (v *View) IDEntriesToPurge(
 		lastID = id
 		entry := &command.IDEntry{Id: id, Version: stored.Version}
 		switch {
-		case stored.Version > move*versionsPerMigration:
+		case stored.Version > move*command.VersionsPerMigration:
 			// The migration has not fenced this version, so a creation that carries it may be in flight.
 		case stored.Owner.IsZero():
 			// A fence, which the migration has made redundant.

@@ -37,8 +37,6 @@ const (
 	// large so that the base rarely has to rise again, but not larger, because clients may parse revisions as
 	// floating-point numbers, which are exact only up to 2^53.
 	baseStep = 1 << 32
-	// versionsPerMigration is how many versions an id index entry can go through between two slot migrations.
-	versionsPerMigration = 1 << 32
 	// reservedMs is how long a reservation lasts if the change of settings is not retried.
 	reservedMs = 2000
 )
@@ -263,7 +261,7 @@ func (s *shard) move() uint64 {
 
 // moveFence returns the highest id index version that is too old to create a document in this shard. The fences of
 // individual ids don't move with their slots, so each migration invalidates all earlier versions instead.
-func (s *shard) moveFence() uint64 { return s.move() * versionsPerMigration }
+func (s *shard) moveFence() uint64 { return s.move() * command.VersionsPerMigration }
 
 // raiseRevisionAbove makes the running command's revision higher than a revision from another shard, by raising this
 // shard's revision base if necessary.

@@ -152,7 +152,7 @@ func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 		old.one(setLevel(storage.NewestLevel))
 		move := s.version + 1
 		early := idEntryCommand("d", false)
-		early.GetSetIdEntries().GetIdEntries()[0].Above = move * versionsPerMigration
+		early.GetSetIdEntries().GetIdEntries()[0].Above = move * command.VersionsPerMigration
 		version := old.one(early).GetItems()[0].GetIdEntries()[0].GetVersion()
 		creation := ownedDoc("d", "p")
 		creation.Place = &command.Place{Slot: uint32(command.Slot("c", "d")), FencedVersion: version}
@@ -186,7 +186,7 @@ func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
 	old.one(setLevel(entryMovedLevel - 1))
 	early := idEntryCommand("d", false)
 	entry := early.GetSetIdEntries().GetIdEntries()[0]
-	entry.Owner, entry.Above = nil, (s.version+1)*versionsPerMigration
+	entry.Owner, entry.Above = nil, (s.version+1)*command.VersionsPerMigration
 	old.one(early)
 	again := deleteDoc("d")
 	again.GetDeleteDocument().MissingOk = true

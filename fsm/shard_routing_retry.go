@@ -59,7 +59,7 @@ func (c *change) keepEarlyEntry(id string, owner snippet.Owner, current *storage
 		return
 	}
 	// The entry's version belongs to a migration that this shard doesn't know of yet.
-	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+versionsPerMigration
+	ofNextMove := s.owns(idSlot) && current.Version > s.moveFence()+command.VersionsPerMigration
 	// Or the shard didn't know of that migration at Prepare, but has learned of it before this Finish.
 	ofRunningMove := s.leaving(idSlot) && current.Version > s.moveFence()
 	if ofNextMove || ofRunningMove {

@@ -260,7 +260,7 @@ func (cs *catalogSyncer) followRecoveredDefault(ctx context.Context, cause error
 	if !cs.catalog.swapCopy(current, next) {
 		return nil // a concurrent call has changed the copy
 	}
-	if err := cs.fetchCatalog(ctx, successor, true); err != nil {
+	if err := cs.fetchCatalog(ctx, successor, pollOptions{sendCopy: true}); err != nil {
 		cs.catalog.swapCopy(next, current)
 		return fmt.Errorf("the default shard was recovered or restored as cluster %s: %w", cluster, err)
 	}

@@ -89,8 +89,8 @@ type catalogRequest struct {
 	// Copy is the caller's encoded copy of the catalog. It is sent only to a default shard that was recovered or
 	// restored: see adoptCatalog.
 	Copy []byte `json:"known,omitempty"`
-	// Linearizable is set if the response decides whether the caller begins to serve. A follower that lags may not know
-	// yet that the caller's shard was removed or replaced. Older releases ignore it.
+	// Linearizable is set if the caller needs the newest catalog, as when the response decides whether it begins to
+	// serve. A follower that lags may not know yet that the caller's shard was removed or replaced.
 	Linearizable bool `json:"linearizable,omitempty"`
 }
 
@@ -138,7 +138,7 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			err = cs.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, false)
+			err = cs.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, pollOptions{})
 		}
 		if err == nil {
 			return nil
@@ -154,21 +154,28 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// pollOptions are the deviations from an ordinary poll.
+type pollOptions struct {
+	// sendCopy adds this node's copy to the request, for a default shard that was recovered or restored.
+	sendCopy bool
+	// linearizable demands a catalog with every change that was acknowledged before the poll.
+	linearizable bool
+}
+
 // fetchCatalog polls one node of the default shard, stores the catalog if it has changed, and notes whether this node's
-// shard is rejected. A leader also reports its shard's members and migration progress. sendCopy adds this node's copy
-// to the request, for a default shard that was recovered or restored.
-func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, sendCopy bool) error {
+// shard is rejected. A leader also reports its shard's members and migration progress.
+func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, o pollOptions) error {
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
 	_, notServing := cs.client.servingGroup() // an error means that this node is starting, or is excluded
-	in := catalogRequest{State: cs.ownIdentity(), Linearizable: notServing != nil}
+	in := catalogRequest{State: cs.ownIdentity(), Linearizable: o.linearizable || notServing != nil}
 	if current := cs.catalog.storedCopy(); current != nil {
 		raw, err := encode(current)
 		if err != nil {
 			return err
 		}
 		in.Digest = digestOf(raw)
-		if sendCopy {
+		if o.sendCopy {
 			in.Copy = raw
 		}
 	}
@@ -184,7 +191,7 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, se
 	}
 	var out catalogResponse
 	err := cs.conns.CallJSON(ctx, n.GetRaftAddr(), n.GetNodeId(), routeCatalog, &in, &out)
-	if why := asRejection(err); why != nil && sendCopy {
+	if why := asRejection(err); why != nil && o.sendCopy {
 		cs.catalog.rejectInMemory(why) // the copy stays as it is, because the original default shard may come back
 	} else if why != nil {
 		cs.catalog.reject(why)
@@ -287,11 +294,26 @@ func (cs *catalogSyncer) refresh(ctx context.Context) error {
 	return cs.client.remote(Default).unavailable(err)
 }
 
+// refreshLinearizable is refresh for a caller that needs every change of the catalog that was acknowledged before.
+func (cs *catalogSyncer) refreshLinearizable(ctx context.Context) error {
+	if cs.o.Name == Default {
+		return cs.catchUp(ctx)
+	}
+	var err error
+	for _, n := range cs.defaultNodes() {
+		err = cs.fetchCatalog(ctx, n, pollOptions{linearizable: true})
+		if err == nil {
+			return nil
+		}
+	}
+	return cs.client.remote(Default).unavailable(err)
+}
+
 // pollAnyNode is refresh without the translation of its errors.
 func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 	var errs []error
 	for _, n := range cs.defaultNodes() {
-		err := cs.fetchCatalog(ctx, n, false)
+		err := cs.fetchCatalog(ctx, n, pollOptions{})
 		if err == nil {
 			return nil
 		}

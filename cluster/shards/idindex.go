@@ -26,7 +26,8 @@ import (
 // idIndex writes the entries of the id index, compares the index with the documents, and repairs it. The entries
 // themselves are in the shards' states, and the router decides when a write needs one (propose_idindex.go).
 //
-// idIndex owns the queues of entries that wait to be written, and this node's last check. Each has its own lock.
+// idIndex owns the queues of entries that wait to be written, the record of the shards that it has told of a migration,
+// and this node's last check. Each has its own lock.
 type idIndex struct {
 	*localNode
 	catalog *localCatalog
@@ -41,6 +42,9 @@ type idIndex struct {
 
 	mu       sync.Mutex                 // guards batchers, and is not held while a batcher's lock is taken
 	batchers map[string]*idEntryBatcher // by shard name, including this node's shard
+
+	// informed maps a shard's name to the number of the last migration of which prepareFence has told that shard.
+	informed sync.Map
 
 	check idCheckState
 }
@@ -150,22 +154,31 @@ func (b *idEntryBatcher) take() (collection string, batch []*queuedIDEntry) {
 func (ix *idIndex) writeIDEntry(
 	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
 ) (*command.Result, error) {
-	if !fence {
+	if fence {
+		if err := ix.prepareFence(ctx, slot, entry.GetVersion()); err != nil {
+			return nil, err
+		}
+	} else {
 		// Try it in a batch first. The loop below deals with whatever makes a batch fail.
-		r, err := ix.setIDEntryBatched(ctx, shardOf(ix.catalog.current(), slot), collection, entry)
+		catalog := ix.catalog.current()
+		shard := shardOf(catalog, slot)
+		r, err := ix.setIDEntryBatched(ctx, shard, collection, withVersionFloor(catalog, shard, slot, entry))
 		if r != nil || err != nil {
 			return r, err
 		}
 	}
-	in := &command.IDEntries{Collection: collection, IdEntries: []*command.IDEntry{entry}}
+	var move uint64 // from the refusal of the slot's source, or 0
 	for {
-		shard := shardOf(ix.catalog.current(), slot)
-		if in.GetMove() != 0 {
-			shard = targetOf(ix.catalog.current(), slot)
+		catalog := ix.catalog.current()
+		shard := shardOf(catalog, slot)
+		if move != 0 {
+			shard = targetOf(catalog, slot)
 		}
-		c := &command.Command{Op: &command.Command_SetIdEntries{SetIdEntries: in}}
-		if fence {
-			c.Op = &command.Command_FenceIdEntries{FenceIdEntries: in}
+		in := &command.IDEntries{Collection: collection, Move: move, IdEntries: []*command.IDEntry{entry}}
+		c := &command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: in}}
+		if !fence {
+			in.IdEntries[0] = withVersionFloor(catalog, shard, slot, entry)
+			c.Op = &command.Command_SetIdEntries{SetIdEntries: in}
 		}
 		r, err := ix.client.proposeTo(ctx, shard, w, c)
 		if err != nil {
@@ -180,14 +193,14 @@ func (ix *idIndex) writeIDEntry(
 				return nil, err
 			}
 		case command.Outcome_WRONG_SHARD:
-			in.Move = r.GetMove()
-			if in.Move != 0 && shard != targetOf(ix.catalog.current(), slot) {
+			move = r.GetMove()
+			if move != 0 && shard != targetOf(ix.catalog.current(), slot) {
 				// The slot is leaving, and the source doesn't have the entry. The target accepts the command if it
 				// carries the migration's number as proof of that (R2).
 				continue
 			}
 			// The catalog and the shard disagree. Start again at the source, with a newer catalog.
-			in.Move = 0
+			move = 0
 			if err := ix.syncer.refreshAfterPause(ctx); err != nil {
 				return nil, err
 			}

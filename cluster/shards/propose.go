@@ -325,6 +325,9 @@ func (rt *router) attempt(ctx context.Context, w contract.Write, p *plan, st *st
 			return nil, notApplied(err)
 		}
 	}
+	if err := rt.prepareReleases(ctx, p); err != nil {
+		return nil, notApplied(err)
+	}
 	mutations := make([]*command.Mutation, len(p.operations))
 	shardOfOp := make([]string, len(p.operations))
 	clientOps := make([]int, len(p.operations))

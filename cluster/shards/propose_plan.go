@@ -109,6 +109,9 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 		Collection: o.mutation.GetCollection(), Condition: o.mutation.GetCondition(), Op: o.mutation.GetOp(),
 		ExistingCollection: o.mutation.GetExistingCollection(),
 	}
+	if entry := m.GetAssignId(); entry != nil {
+		m.Op = &command.Mutation_AssignId{AssignId: withVersionFloor(c, at.shard(c), at.slot, entry)}
+	}
 	if at.needsRoutingHint() {
 		m.Place = &command.Place{
 			Slot:           uint32(at.slot),

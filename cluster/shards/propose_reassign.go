@@ -2,6 +2,7 @@ package shards
 
 import (
 	"cmp"
+	"context"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -194,6 +195,20 @@ func (p *plan) stepRoute(key stepKey, idSlot byte) *route {
 		}
 	}
 	return p.steps[key]
+}
+
+// prepareReleases is called before each attempt, because step 1 of a reassignment fences an entry.
+func (rt *router) prepareReleases(ctx context.Context, p *plan) error {
+	for _, o := range p.operations {
+		release := o.mutation.GetReleaseId()
+		if release == nil || o.route.slot == o.route.idSlot {
+			continue
+		}
+		if err := rt.ids.prepareFence(ctx, o.route.slot, release.GetIdEntryVersion()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // learnReassignment checks whether r refuses a put because of a deletion earlier in the same batch. If so, it updates

@@ -6,6 +6,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
+// VersionsPerMigration is how many versions an id index entry can go through between two slot migrations. The entries
+// that are written from migration n on have versions above n times this number.
+const VersionsPerMigration = 1 << 32
+
 // Slot returns the hash slot of an id: the top byte of XXH64 over the collection, a zero byte and the id. The slots are
 // divided among the shards and decide where data is stored, so this function must never change.
 //
