@@ -237,8 +237,11 @@ test-race:
 # A linter that can't run reports "name: reason" like this. .ci/steps lists it at the end.
 SKIPPED = >>"$${GATE_SKIPPED:-/dev/stderr}"
 
+# SOURCES lists the files that match its arguments, including new ones that git doesn't track yet.
+SOURCES := git ls-files --cached --others --exclude-standard
+
 lint-format:
-	@files=$$(gofmt -l $$(git ls-files '*.go' | grep -v '\.pb\.go$$')); \
+	@files=$$(gofmt -l $$($(SOURCES) '*.go' | grep -v '\.pb\.go$$')); \
 	if [ -n "$$files" ]; then echo "gofmt: not formatted:"; echo "$$files"; exit 1; fi
 	@echo "gofmt: ok"
 
@@ -284,7 +287,7 @@ lint-typescript:
 # machine, which shellcheck can't follow.
 lint-shell:
 	@if ! command -v shellcheck >/dev/null; then echo "shellcheck: it isn't installed" $(SKIPPED); exit 0; fi; \
-	shellcheck --exclude SC1091 $$(git ls-files '*.sh' '.ci/*') && echo "shellcheck: ok"
+	shellcheck --exclude SC1091 $$($(SOURCES) '*.sh' '.ci/*') && echo "shellcheck: ok"
 
 ##@ Generate files
 
@@ -303,11 +306,16 @@ golden: setup ## write the golden files of format level LEVEL anew, which no rel
 	rm -f {storage,fsm,fsm/command}/testdata/*-v$(LEVEL)[-.]*
 	go test $(GOFLAGS_ALL) -count 1 -run GoldenFile ./storage ./fsm ./fsm/command -args -update
 
-released-data: STORED = $(or $(FROM),$(LAST_RELEASE))
+# A test skips a release that the history lacks. So the targets that take FROM check the release first.
+FROM_RELEASE = $(or $(FROM),$(LAST_RELEASE))
+REQUIRE_RELEASE = git rev-parse --quiet --verify '$(FROM_RELEASE)^{commit}' >/dev/null || \
+	{ echo "there is no tag or commit $(FROM_RELEASE): check the name, or fetch the whole history"; exit 1; }
+
 released-data: setup ## store a data directory of the last release or FROM=v0.1.0, which every later release must open
-	@[ ! -e $(RELEASED_DATA)/$(STORED).tar.gz ] || { echo "the data of $(STORED) is stored already"; exit 1; }
-	LAST_RELEASE=$(STORED) go test $(GOFLAGS_ALL) -count 1 -timeout 30m -run '^TestUpgradeOfAKilledNode$$/^last$$' $(E2E) \
-		-args -store-release $(STORED)
+	@$(REQUIRE_RELEASE)
+	@[ ! -e $(RELEASED_DATA)/$(FROM_RELEASE).tar.gz ] || { echo "the data of $(FROM_RELEASE) is stored already"; exit 1; }
+	LAST_RELEASE=$(FROM_RELEASE) go test $(GOFLAGS_ALL) -count 1 -timeout 30m \
+		-run '^TestUpgradeOfAKilledNode$$/^last$$' $(E2E) -args -store-release $(FROM_RELEASE)
 
 ##@ Longer tests
 
@@ -362,7 +370,8 @@ mutants: setup ## check that the tests find deliberate bugs; MUTANT=name, SEED; 
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 90m -run '^TestMutants$$/$(if $(MUTANT),^$(MUTANT)$$)' $(HARNESSES)/mutants
 
 upgrade: setup ## upgrade a cluster under load, from the last release or FROM=v0.1.0; and test with older releases
-	LAST_RELEASE=$(or $(FROM),$(LAST_RELEASE)) \
+	@$(REQUIRE_RELEASE)
+	LAST_RELEASE=$(FROM_RELEASE) \
 		go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m -run '^TestUpgradeFromTheLastRelease$$' $(E2E)
 	@.ci/steps test-older
 

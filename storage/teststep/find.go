@@ -17,6 +17,10 @@ const defaultStep = "test-unit"
 // testName matches the functions that `go test -run` selects, and TestMain.
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
 
+// misspelledDirective matches a comment that was probably meant as a directive, such as "// test:long". Its test would
+// silently stay in the default step.
+var misspelledDirective = regexp.MustCompile(`(?i)^//\s*tests?\s*:\s*[\w-]+$`)
+
 // A Test is a test function, and the make target that runs it.
 type Test struct{ Name, Step string }
 
@@ -66,13 +70,15 @@ func testsOfFile(name string, known []string) ([]Test, error) {
 	for _, group := range file.Comments {
 		for _, comment := range group.List {
 			suffix, isDirective := strings.CutPrefix(comment.Text, "//test:")
-			if !isDirective {
+			if !isDirective && !misspelledDirective.MatchString(comment.Text) {
 				continue
 			}
 			step := "test-" + suffix
 			at := positions.Position(comment.Pos())
 			i, isAboveTest := testBelow[group]
 			switch {
+			case !isDirective:
+				return nil, fmt.Errorf("%s: %q is not a directive; write //test:STEP", at, comment.Text)
 			case known != nil && !slices.Contains(known, step):
 				return nil, fmt.Errorf("%s: there is no step %s; the steps are %s", at, step, strings.Join(known, ", "))
 			case !isAboveTest:

@@ -49,6 +49,8 @@ func TestThePackageWithTheMostTestsStartsFirst(t *testing.T) {
 func TestATestWithoutExactlyOneStepIsAnError(t *testing.T) {
 	for _, c := range []struct{ b, args, want string }{
 		{"//test:lnog\nfunc TestB()", "run test-unit", "b_test.go:2:1: there is no step test-lnog"},
+		{"// test:long\nfunc TestB()", "run test-unit", "b_test.go:2:1: \"// test:long\" is not a directive"},
+		{"//tests:long\nfunc TestB()", "run test-unit", "is not a directive"},
 		{"//test:long\n\nfunc TestB()", "run test-unit", "directly above"},
 		{"//test:long\nfunc helper()", "run test-unit", "directly above"},
 		{"//test:long\n//test:e2e\nfunc TestB()", "run test-unit", "TestB has two steps"},
