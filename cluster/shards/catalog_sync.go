@@ -107,7 +107,7 @@ func digestOf(catalog []byte) string { return strconv.FormatUint(xxhash.Sum64(ca
 func (cs *catalogSyncer) awaitFirstCopy(ctx context.Context) error {
 	var logged time.Time
 	for {
-		err := cs.fetchViaJoin(ctx)
+		err := cs.fetchViaJoin(ctx, pollOptions{})
 		if err == nil || asRejection(err) != nil {
 			return asRejection(err)
 		}
@@ -122,7 +122,7 @@ func (cs *catalogSyncer) awaitFirstCopy(ctx context.Context) error {
 }
 
 // fetchViaJoin fetches the catalog from the first node of the default shard that responds at a join address.
-func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
+func (cs *catalogSyncer) fetchViaJoin(ctx context.Context, o pollOptions) error {
 	var errs []error
 	for _, url := range cs.o.Join {
 		id, err := cs.o.Identify(ctx, url)
@@ -138,7 +138,7 @@ func (cs *catalogSyncer) fetchViaJoin(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			err = cs.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, pollOptions{})
+			err = cs.fetchCatalog(ctx, &command.Member{NodeId: id.NodeID, RaftAddr: id.RaftAddr}, o)
 		}
 		if err == nil {
 			return nil
@@ -278,13 +278,25 @@ func (cs *catalogSyncer) assignSlots(ctx context.Context, in *command.SetSlots) 
 	return nil
 }
 
-// refresh implements Shards.Refresh. It tries defaultNodes, then the join addresses, and finally looks for a recovered
-// default shard.
+// refresh implements Shards.Refresh.
 func (cs *catalogSyncer) refresh(ctx context.Context) error {
 	if cs.o.Name == Default {
 		return nil
 	}
-	err := cs.pollAnyNode(ctx)
+	return cs.poll(ctx, pollOptions{})
+}
+
+// refreshLinearizable is refresh for a caller that needs every change of the catalog that was acknowledged before.
+func (cs *catalogSyncer) refreshLinearizable(ctx context.Context) error {
+	if cs.o.Name == Default {
+		return cs.catchUp(ctx)
+	}
+	return cs.poll(ctx, pollOptions{linearizable: true})
+}
+
+// poll tries defaultNodes, then the join addresses, and finally looks for a recovered default shard.
+func (cs *catalogSyncer) poll(ctx context.Context, o pollOptions) error {
+	err := cs.pollAnyNode(ctx, o)
 	switch {
 	case err == nil, errors.Is(err, errStoreCopy): // a fault of this node's disk is not the default shard's
 		return err
@@ -294,26 +306,11 @@ func (cs *catalogSyncer) refresh(ctx context.Context) error {
 	return cs.client.remote(Default).unavailable(err)
 }
 
-// refreshLinearizable is refresh for a caller that needs every change of the catalog that was acknowledged before.
-func (cs *catalogSyncer) refreshLinearizable(ctx context.Context) error {
-	if cs.o.Name == Default {
-		return cs.catchUp(ctx)
-	}
-	var err error
-	for _, n := range cs.defaultNodes() {
-		err = cs.fetchCatalog(ctx, n, pollOptions{linearizable: true})
-		if err == nil {
-			return nil
-		}
-	}
-	return cs.client.remote(Default).unavailable(err)
-}
-
-// pollAnyNode is refresh without the translation of its errors.
-func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
+// pollAnyNode is poll without the translation of its errors.
+func (cs *catalogSyncer) pollAnyNode(ctx context.Context, o pollOptions) error {
 	var errs []error
 	for _, n := range cs.defaultNodes() {
-		err := cs.fetchCatalog(ctx, n, pollOptions{})
+		err := cs.fetchCatalog(ctx, n, o)
 		if err == nil {
 			return nil
 		}
@@ -321,7 +318,7 @@ func (cs *catalogSyncer) pollAnyNode(ctx context.Context) error {
 		cs.client.remote(Default).latencies.failed(n)
 		errs = append(errs, err)
 	}
-	if err := cs.fetchViaJoin(ctx); err != nil {
+	if err := cs.fetchViaJoin(ctx, o); err != nil {
 		return cs.followRecoveredDefault(ctx, errors.Join(append(errs, err)...))
 	}
 	return nil

@@ -162,7 +162,7 @@ func (ix *idIndex) writeIDEntry(
 		// Try it in a batch first. The loop below deals with whatever makes a batch fail.
 		catalog := ix.catalog.current()
 		shard := shardOf(catalog, slot)
-		r, err := ix.setIDEntryBatched(ctx, shard, collection, withVersionFloor(catalog, shard, slot, entry))
+		r, err := ix.setIDEntryBatched(ctx, shard, collection, withVersionFloor(catalog, shard, 0, entry))
 		if r != nil || err != nil {
 			return r, err
 		}
@@ -177,7 +177,7 @@ func (ix *idIndex) writeIDEntry(
 		in := &command.IDEntries{Collection: collection, Move: move, IdEntries: []*command.IDEntry{entry}}
 		c := &command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: in}}
 		if !fence {
-			in.IdEntries[0] = withVersionFloor(catalog, shard, slot, entry)
+			in.IdEntries[0] = withVersionFloor(catalog, shard, move, entry)
 			c.Op = &command.Command_SetIdEntries{SetIdEntries: in}
 		}
 		r, err := ix.client.proposeTo(ctx, shard, w, c)

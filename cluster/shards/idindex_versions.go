@@ -14,16 +14,19 @@ import (
 // migration itself.
 
 // withVersionFloor returns an entry as it must be written in a shard, so that it gets a version that the id has never
-// had.
+// had. refusedIn is the migration number with which the source of the id's slot has sent the write on, or 0.
 //
 // The source and the target of a migrating slot both issue versions from the range of that migration, and the target
-// doesn't learn those of an entry that the source has cleared. So the range is partitioned: the source counts from its
-// beginning, and any other shard from its middle.
-func withVersionFloor(c *command.Catalog, shard string, idSlot byte, entry *command.IDEntry) *command.IDEntry {
-	if shard != targetOf(c, idSlot) {
+// doesn't learn those of an entry that the source has cleared. So the range is partitioned: the sources count from its
+// beginning, and all other shards from its middle. No shard is both a source and a target in one migration.
+func withVersionFloor(c *command.Catalog, shard string, refusedIn uint64, entry *command.IDEntry) *command.IDEntry {
+	// A source gets no floor even for a slot that stays. It may not know of the migration yet, and would then clear
+	// such an entry without a fence, although the owner's slot leaves.
+	if migrating(c) && len(migrationTargets(c, shard)) > 0 {
 		return entry
 	}
-	middle := c.GetMove()*command.VersionsPerMigration + command.VersionsPerMigration/2
+	move := max(c.GetMove(), refusedIn) // the removal of a shard raises the number of a running migration
+	middle := move*command.VersionsPerMigration + command.VersionsPerMigration/2
 	raised := proto.CloneOf(entry)
 	raised.Above = max(entry.GetAbove(), middle)
 	return raised

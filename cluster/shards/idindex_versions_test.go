@@ -1,9 +1,11 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,19 +16,21 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// drainRace is a cluster of the shards default, b, c and e. A test drains b, and holds single commands that go there.
+// drainRace is a cluster of the shards default, b, c and e. A test moves slots, and holds single commands meanwhile.
 type drainRace struct {
 	t          *testing.T
 	d, b, c, e *node
-	// frozen keeps the migrator from moving anything.
+	all        []*node
+	// frozen keeps the migrators from moving anything.
 	frozen atomic.Bool
 
 	mu    sync.Mutex // guards holds, and their counts
 	holds []*hold
 }
 
-// hold delays the next commands for shard b that match, until release is called.
+// hold delays the next commands for a shard that match, until release is called.
 type hold struct {
+	shard     string
 	matches   func(*command.Command) bool
 	remaining int
 	released  context.Context
@@ -36,19 +40,27 @@ type hold struct {
 func startDrainRace(t *testing.T) *drainRace {
 	t.Helper()
 	r := &drainRace{t: t}
-	hooked := func(n *node) {
+	r.d = r.start(Default)
+	// The shards join one by one, so that they get the same slots in each run.
+	r.b = r.start("b", r.d)
+	awaitBalanced(t, r.all)
+	r.c = r.start("c", r.d)
+	awaitBalanced(t, r.all)
+	r.e = r.start("e", r.d)
+	awaitBalanced(t, r.all)
+	r.d.propose(put("creates the collection", "text", ""))
+	return r
+}
+
+func (r *drainRace) start(name string, join ...*node) *node {
+	r.t.Helper()
+	n := startNodeWith(r.t, name, func(n *node) {
 		n.bootstrap()
 		n.intercept = r.propose
 		n.pollInterval = 20 * time.Millisecond
-	}
-	r.d = startNodeWith(t, Default, hooked)
-	r.b = startNodeWith(t, "b", hooked, r.d)
-	r.c = startNodeWith(t, "c", hooked, r.d)
-	r.e = startNodeWith(t, "e", hooked, r.d)
-	awaitBalanced(t, []*node{r.d, r.b, r.c, r.e})
-	r.d.propose(put("creates the collection", "text", ""))
-	r.frozen.Store(true)
-	return r
+	}, join...)
+	r.all = append(r.all, n)
+	return n
 }
 
 // propose is the nodes' intercept.
@@ -68,7 +80,7 @@ func (r *drainRace) holdFor(n *node, c *command.Command) *hold {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.holds {
-		if n.name == "b" && h.remaining > 0 && h.matches(c) {
+		if n.name == h.shard && h.remaining > 0 && h.matches(c) {
 			h.remaining--
 			return h
 		}
@@ -76,10 +88,10 @@ func (r *drainRace) holdFor(n *node, c *command.Command) *hold {
 	return nil
 }
 
-// hold calls cause, and returns once it has led to a number of matching commands for shard b, which are held.
-func (r *drainRace) hold(commands int, matches func(*command.Command) bool, cause func()) *hold {
+// hold calls cause, and returns once it has led to a number of matching commands for a shard, which are held.
+func (r *drainRace) hold(shard string, commands int, matches func(*command.Command) bool, cause func()) *hold {
 	r.t.Helper()
-	h := &hold{matches: matches, remaining: commands}
+	h := &hold{shard: shard, matches: matches, remaining: commands}
 	h.released, h.release = context.WithCancel(r.t.Context())
 	r.mu.Lock()
 	r.holds = append(r.holds, h)
@@ -96,43 +108,65 @@ func (r *drainRace) hold(commands int, matches func(*command.Command) bool, caus
 	return h
 }
 
-// delay starts a write at a node, and holds its first matching command. finish lets the write go on, and returns its
-// outcome.
-func (r *drainRace) delay(
-	n *node, m *command.Mutation, matches func(*command.Command) bool,
-) (finish func() command.Outcome) {
+// holdNewSlots calls cause, which raises the migration number, and keeps a shard from learning of that. It holds two
+// commands, because both default and the shard's own leader send the new slots. The shard's node stops polling too.
+func (r *drainRace) holdNewSlots(shard string, cause func()) *hold {
 	r.t.Helper()
-	var result *command.Result
-	var err error
-	var write sync.WaitGroup
-	r.t.Cleanup(write.Wait)
-	h := r.hold(1, matches, func() {
-		write.Go(func() {
-			result, err = n.shards.ProposeFor(r.t.Context(), contract.Write{Operations: 1},
+	known := r.d.shards.catalog.current().GetMove()
+	return r.hold(shard, 2, func(c *command.Command) bool { return c.GetSetSlots().GetMove() > known }, cause)
+}
+
+// delayedWrite is a client's write of which a command is held.
+type delayedWrite struct {
+	*hold
+	t       *testing.T
+	running sync.WaitGroup
+	result  *command.Result
+	err     error
+}
+
+// delay starts a write at a node, and holds its first matching command for a shard.
+func (r *drainRace) delay(
+	n *node, m *command.Mutation, shard string, matches func(*command.Command) bool,
+) *delayedWrite {
+	r.t.Helper()
+	w := &delayedWrite{t: r.t}
+	r.t.Cleanup(w.running.Wait)
+	w.hold = r.hold(shard, 1, matches, func() {
+		w.running.Go(func() {
+			w.result, w.err = n.shards.ProposeFor(r.t.Context(), contract.Write{Operations: 1},
 				&command.Command{Op: &command.Command_Mutation{Mutation: m}})
 		})
 	})
-	return func() command.Outcome {
-		r.t.Helper()
-		h.release()
-		write.Wait()
-		must(r.t, err)
-		return result.GetOutcome()
+	return w
+}
+
+// finish lets the write go on, and checks its outcome.
+func (w *delayedWrite) finish(want command.Outcome) {
+	w.t.Helper()
+	w.release()
+	w.running.Wait()
+	must(w.t, w.err)
+	if got := w.result.GetOutcome(); got != want {
+		w.t.Errorf("the delayed write is %v, want %v", got, want)
 	}
 }
 
-func (r *drainRace) drain() {
+// drainB starts a migration that doesn't end while it is frozen.
+func (r *drainRace) drainB() {
 	r.t.Helper()
+	r.d.propose(put(r.d.idLike("must move", "b"), "text", ""))
+	r.frozen.Store(true)
 	eventually(r.t, "drain b", func() error { return r.d.shards.Drain(r.t.Context(), "b") })
 }
 
-// awaitMigrating waits until these nodes and their shards know of the migration.
+// awaitMigrating waits until these nodes and their shards know of the running migration.
 func (r *drainRace) awaitMigrating(nodes ...*node) {
 	r.t.Helper()
 	eventually(r.t, "the migration has begun", func() error {
+		newest := r.d.shards.catalog.current()
 		for _, n := range nodes {
-			c := n.shards.catalog.current()
-			if !migrating(c) || n.shards.syncer.assignment().GetMove() != c.GetMove() {
+			if !migrating(newest) || n.shards.syncer.assignment().GetMove() != newest.GetMove() {
 				return errors.New(n.id + " doesn't know")
 			}
 		}
@@ -140,28 +174,39 @@ func (r *drainRace) awaitMigrating(nodes ...*node) {
 	})
 }
 
-// afterDrain returns the catalog with the migration that the drain of b starts.
-func (r *drainRace) afterDrain() *command.Catalog {
+// whileDraining returns the catalog with the migration that the drain of a shard would start.
+func (r *drainRace) whileDraining(shard string) *command.Catalog {
 	r.t.Helper()
-	draining, err := beginDrain(r.d.shards.catalog.current(), "b")
+	draining, err := beginDrain(r.d.shards.catalog.current(), shard)
 	must(r.t, err)
 	return rebalance(draining)
 }
 
-// leavingName returns a name whose slot moves from b to a target.
-func (r *drainRace) leavingName(target string, slotOf func(collection, name string) byte) string {
-	c := r.afterDrain()
-	for i := 0; ; i++ {
-		name := fmt.Sprint("leaving", i)
-		if slot := slotOf("c", name); shardOf(c, slot) == "b" && targetOf(c, slot) == target {
+// movingName returns an id or an owner whose slot has a source in one catalog, and a target in the same or a later one.
+func (r *drainRace) movingName(
+	slotOf func(collection, name string) byte, from *command.Catalog, source string, to *command.Catalog, target string,
+) string {
+	r.t.Helper()
+	for i := range 100 * slotCount {
+		name := fmt.Sprint("moving", i)
+		if slot := slotOf("c", name); shardOf(from, slot) == source && targetOf(to, slot) == target {
 			return name
 		}
 	}
+	r.t.Fatalf("no slot moves from %s to %s", source, target)
+	return ""
+}
+
+// nameLeavingB returns an id or an owner whose slot drainB moves to default.
+func (r *drainRace) nameLeavingB(slotOf func(collection, name string) byte) string {
+	r.t.Helper()
+	c := r.whileDraining("b")
+	return r.movingName(slotOf, c, "b", c, Default)
 }
 
 func (r *drainRace) wantOnlyIn(want *node, id string) {
 	r.t.Helper()
-	holders := slices.DeleteFunc([]*node{r.d, r.b, r.c, r.e}, func(n *node) bool { return !n.has(id) })
+	holders := slices.DeleteFunc(slices.Clone(r.all), func(n *node) bool { return !n.has(id) })
 	if len(holders) != 1 || holders[0] != want {
 		r.t.Errorf("the id has a document in %v, want only in %s",
 			convert(holders, func(n *node) string { return n.name }), want.name)
@@ -193,7 +238,7 @@ func TestAFenceDoesNotCoverTheEntriesOfTheSlotsTarget(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := startDrainRace(t)
-			id := r.leavingName(Default, command.Slot)
+			id := r.nameLeavingB(command.Slot)
 			former := r.d.ownersIn("e", 2)
 			owner := r.d.ownersIn("c", 1)[0]
 			late := put(id, "late", "")
@@ -206,12 +251,12 @@ func TestAFenceDoesNotCoverTheEntriesOfTheSlotsTarget(t *testing.T) {
 			// The source changes an entry during the migration only if it has one from before.
 			r.c.propose(put(id, "before", former[0]))
 			r.c.propose(remove(id, false))
-			r.drain()
-			r.awaitMigrating(r.d, r.b, r.c, r.e)
+			r.drainB()
+			r.awaitMigrating(r.all...)
 			r.c.propose(put(id, "stale", former[1]))
 			r.c.propose(remove(id, false))
 
-			finish := r.delay(r.d, late, carriesFencedVersion)
+			write := r.delay(r.d, late, "b", carriesFencedVersion)
 			r.c.batch(remove(id, true), put(id, "clears the entry", ""))
 			if test.afterMigration {
 				r.frozen.Store(false)
@@ -223,9 +268,7 @@ func TestAFenceDoesNotCoverTheEntriesOfTheSlotsTarget(t *testing.T) {
 				r.c.propose(remove(id, false))
 				r.c.propose(put(id, "live", owner))
 			}
-			if got := finish(); got != want {
-				t.Errorf("the delayed write is %v, want %v", got, want)
-			}
+			write.finish(want)
 			r.wantOnlyIn(r.c, id)
 		})
 	}
@@ -246,19 +289,16 @@ func TestAFenceIsNotLeftInTheSlotsSource(t *testing.T) {
 			t.Parallel()
 			r := startDrainRace(t)
 			id := r.d.idIn("c")
-			owner := r.leavingName(Default, ownerSlot)
+			owner := r.nameLeavingB(ownerSlot)
 			before := r.b.shards.catalog.current()
 
-			// Both default and b's own leader send b its new slots.
-			newSlots := r.hold(2, func(c *command.Command) bool {
-				return countBits(c.GetSetSlots().GetLeaving()) > 0
-			}, r.drain)
+			newSlots := r.holdNewSlots("b", r.drainB)
 			r.awaitMigrating(r.d, r.c)
 			if test.staleCatalog {
-				r.b.shards.catalog.swapCopy(r.b.shards.catalog.storedCopy(), before) // its polls are held too
+				r.b.shards.catalog.swapCopy(r.b.shards.catalog.storedCopy(), before)
 			}
 
-			finish := r.delay(r.c, put(id, "late", owner), carriesEntryVersion)
+			write := r.delay(r.c, put(id, "late", owner), "b", carriesEntryVersion)
 			if test.reassigned {
 				r.b.propose(put(id, "shares the entry", owner))
 				r.b.batch(remove(id, false), put(id, "live", ""))
@@ -267,10 +307,113 @@ func TestAFenceIsNotLeftInTheSlotsSource(t *testing.T) {
 			}
 			newSlots.release()
 			r.awaitMigrating(r.b)
-			if got := finish(); got != command.Outcome_OWNER_CONFLICT {
-				t.Errorf("the delayed write is %v, want OWNER_CONFLICT", got)
-			}
+			write.finish(command.Outcome_OWNER_CONFLICT)
 			r.wantOnlyIn(r.c, id)
 		})
+	}
+}
+
+// The removal of a shard raises the migration number while other slots go on moving. A node that still has the old
+// number must not let the target of an id's slot repeat a version that the source has issued under the new one.
+func TestVersionsDoNotRepeatAfterTheRemovalOfAShard(t *testing.T) {
+	t.Parallel()
+	for _, reassigned := range []bool{false, true} {
+		t.Run(fmt.Sprint("reassigned=", reassigned), func(t *testing.T) {
+			t.Parallel()
+			r := startDrainRace(t)
+			r.start("f", r.d)
+			awaitBalanced(t, r.all)
+			id := r.nameLeavingB(command.Slot)
+			former := r.d.ownersIn("e", 2)
+			owner := r.d.ownersIn("c", 1)[0]
+			r.e.propose(put(id, "before", former[0]))
+			r.e.propose(remove(id, false))
+			r.drainB()
+			r.awaitMigrating(r.all...)
+
+			before := r.c.shards.catalog.current()
+			r.holdNewSlots("c", func() {
+				must(t, r.d.shards.syncer.changeCatalog(t.Context(),
+					func(_ context.Context, c *command.Catalog) (*command.Catalog, error) { return removeShard(c, "f") }))
+			})
+			r.awaitMigrating(r.d, r.b, r.e)
+			r.e.propose(put(id, "stale", former[1]))
+			r.e.propose(remove(id, false))
+
+			write := r.delay(r.d, put(id, "late", ""), "b", carriesFencedVersion)
+			r.e.batch(remove(id, true), put(id, "clears the entry", ""))
+			r.c.shards.catalog.swapCopy(r.c.shards.catalog.storedCopy(), before)
+			if reassigned {
+				r.c.batch(remove(id, false), put(id, "live", owner))
+			} else {
+				r.e.propose(remove(id, false))
+				r.c.propose(put(id, "live", owner))
+			}
+			write.finish(command.Outcome_UPDATED)
+			r.wantOnlyIn(r.c, id)
+		})
+	}
+}
+
+// A shard clears the entry of one of its own owners without a fence. So while it doesn't know that the owner's slot
+// leaves, it must issue no version that the slot's target would accept. Only a write that was delayed while the id's
+// slot came to that shard asks it for such an entry.
+func TestASourceIssuesNoVersionOfAMigrationThatItDoesNotKnow(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	first := r.whileDraining("e")
+	second := completeMigration(first, "e", first.GetMove())
+	second.Shards = append(second.Shards, &command.Shard{Name: "f", State: command.ShardState_JOINING})
+	second = rebalance(second)
+	id := r.movingName(command.Slot, first, "e", second, "b")
+	owner := r.movingName(ownerSlot, first, "b", second, "f")
+
+	write := r.delay(r.c, put(id, "late", owner), "e", func(c *command.Command) bool {
+		return c.GetSetIdEntries() != nil
+	})
+	eventually(t, "drain e", func() error { return r.d.shards.Drain(t.Context(), "e") })
+	awaitBalanced(t, []*node{r.d, r.b, r.c})
+	eventually(t, "b has its new slots", func() error {
+		if countBits(r.b.shards.syncer.assignment().GetArriving()) > 0 {
+			return errors.New("they are arriving")
+		}
+		return nil
+	})
+	r.d.propose(put("must move", "text", owner))
+	r.frozen.Store(true)
+	var f *node
+	newSlots := r.holdNewSlots("b", func() { f = r.start("f", r.d) })
+	r.awaitMigrating(r.c)
+
+	creation := r.hold("b", 1, carriesEntryVersion, write.release)
+	r.b.propose(put(id, "live", ""))
+	newSlots.release()
+	r.awaitMigrating(r.b, f)
+	creation.release()
+	write.finish(command.Outcome_OWNER_CONFLICT)
+	r.wantOnlyIn(r.b, id)
+}
+
+// withVersionFloor relies on this.
+func TestNoShardBothGivesAndGetsSlots(t *testing.T) {
+	random := rand.New(rand.NewPCG(seed(t), 0))
+	for range 200 {
+		c := &command.Catalog{Shards: []*command.Shard{{Name: Default, State: command.ShardState_ACTIVE}}}
+		states := []command.ShardState{command.ShardState_ACTIVE, command.ShardState_JOINING, command.ShardState_DRAINING}
+		for i := range 1 + random.IntN(8) {
+			c.Shards = append(c.Shards, &command.Shard{Name: fmt.Sprint(i), State: states[random.IntN(len(states))]})
+		}
+		for range slotCount {
+			c.Slots = append(c.Slots, byte(random.IntN(1+random.IntN(len(c.Shards)))))
+		}
+		c.Next = slices.Clone(c.Slots)
+		c = cmp.Or(rebalance(c), c)
+		for _, source := range c.GetShards() {
+			for _, target := range migrationTargets(c, source.GetName()) {
+				if len(migrationTargets(c, target)) > 0 {
+					t.Fatalf("shard %s both gives and gets slots in %v", target, c)
+				}
+			}
+		}
 	}
 }

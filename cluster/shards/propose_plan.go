@@ -110,7 +110,7 @@ func (p *plan) routed(c *command.Catalog, i int) (*command.Mutation, string) {
 		ExistingCollection: o.mutation.GetExistingCollection(),
 	}
 	if entry := m.GetAssignId(); entry != nil {
-		m.Op = &command.Mutation_AssignId{AssignId: withVersionFloor(c, at.shard(c), at.slot, entry)}
+		m.Op = &command.Mutation_AssignId{AssignId: withVersionFloor(c, at.shard(c), at.redirect.GetMove(), entry)}
 	}
 	if at.needsRoutingHint() {
 		m.Place = &command.Place{
