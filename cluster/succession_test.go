@@ -66,9 +66,12 @@ func TestFiveVotersElectOneSuccessor(t *testing.T) {
 		waitFor(t, id+" follows", func() bool { return c.nodes[id].Leader().ID == second.id })
 	}
 	c.kill(second)
-	if third := c.leader(first.id, second.id); third.replica.term() != term+2 {
+	third := c.leader(first.id, second.id)
+	if third.replica.term() != term+2 {
 		t.Errorf("two elections led from term %d to %d", term, third.replica.term())
 	}
+	// In the cleanup, a leader without a majority would wait for a successor until its long election timeout.
+	c.kill(third)
 }
 
 // Closed connections alone prove nothing. A proxy or a firewall may close them while the leader is well.
