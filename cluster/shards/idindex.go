@@ -43,7 +43,7 @@ type idIndex struct {
 	mu       sync.Mutex                 // guards batchers, and is not held while a batcher's lock is taken
 	batchers map[string]*idEntryBatcher // by shard name, including this node's shard
 
-	// informed maps a shard's name to the number of the last migration of which prepareFence has told that shard.
+	// informed maps a shard's name to the number of the last migration of which informSource has told that shard.
 	informed sync.Map
 
 	check idCheckState
@@ -155,13 +155,13 @@ func (ix *idIndex) writeIDEntry(
 	ctx context.Context, w contract.Write, collection string, slot byte, fence bool, entry *command.IDEntry,
 ) (*command.Result, error) {
 	if fence {
-		if err := ix.prepareFence(ctx, slot, entry.GetVersion()); err != nil {
+		if err := ix.learnMigrationOf(ctx, entry.GetVersion()); err != nil {
 			return nil, err
 		}
-	} else {
-		// Try it in a batch first. The loop below deals with whatever makes a batch fail.
-		catalog := ix.catalog.current()
-		shard := shardOf(catalog, slot)
+	}
+	// Try it in a batch first. The loop below deals with whatever prevents a batch or makes it fail.
+	catalog := ix.catalog.current()
+	if shard := shardOf(catalog, slot); !fence && ix.informSource(ctx, catalog, shard) == nil {
 		r, err := ix.setIDEntryBatched(ctx, shard, collection, withVersionFloor(catalog, shard, 0, entry))
 		if r != nil || err != nil {
 			return r, err
@@ -169,10 +169,13 @@ func (ix *idIndex) writeIDEntry(
 	}
 	var move uint64 // from the refusal of the slot's source, or 0
 	for {
-		catalog := ix.catalog.current()
+		catalog = ix.catalog.current()
 		shard := shardOf(catalog, slot)
 		if move != 0 {
 			shard = targetOf(catalog, slot)
+		}
+		if err := ix.informSource(ctx, catalog, shard); err != nil {
+			return nil, err
 		}
 		in := &command.IDEntries{Collection: collection, Move: move, IdEntries: []*command.IDEntry{entry}}
 		c := &command.Command{Op: &command.Command_FenceIdEntries{FenceIdEntries: in}}

@@ -13,16 +13,19 @@ import (
 // migration invalidates the versions from before it. This file protects the versions that are issued during the
 // migration itself.
 
+// isSource reports whether slots are leaving a shard. No shard is both a source and a target in one migration.
+func isSource(c *command.Catalog, shard string) bool {
+	return migrating(c) && len(migrationTargets(c, shard)) > 0
+}
+
 // withVersionFloor returns an entry as it must be written in a shard, so that it gets a version that the id has never
 // had. refusedIn is the migration number with which the source of the id's slot has sent the write on, or 0.
 //
 // The source and the target of a migrating slot both issue versions from the range of that migration, and the target
 // doesn't learn those of an entry that the source has cleared. So the range is partitioned: the sources count from its
-// beginning, and all other shards from its middle. No shard is both a source and a target in one migration.
+// beginning, and all other shards from its middle.
 func withVersionFloor(c *command.Catalog, shard string, refusedIn uint64, entry *command.IDEntry) *command.IDEntry {
-	// A source gets no floor even for a slot that stays. It may not know of the migration yet, and would then clear
-	// such an entry without a fence, although the owner's slot leaves.
-	if migrating(c) && len(migrationTargets(c, shard)) > 0 {
+	if isSource(c, shard) {
 		return entry
 	}
 	move := max(c.GetMove(), refusedIn) // the removal of a shard raises the number of a running migration
@@ -32,30 +35,32 @@ func withVersionFloor(c *command.Catalog, shard string, refusedIn uint64, entry 
 	return raised
 }
 
-// prepareFence must be called before a version of an id index entry is fenced in an owner's slot.
+// informSource must be called before an entry is written or fenced in a shard. If the shard is a source, informSource
+// makes sure that it knows of the migration.
 //
-// Shards learn of a migration one by one. So the version may belong to a migration in which the owner's slot leaves,
-// while the slot's source doesn't know that yet. The source would store the fence, and later send a delayed creation on
-// to the target, which has no fence. prepareFence tells the source of the migration, so that the source sends the fence
-// on as well.
-func (ix *idIndex) prepareFence(ctx context.Context, ownerSlot byte, version uint64) error {
-	nextRange := (ix.catalog.current().GetMove() + 1) * command.VersionsPerMigration
-	if version > nextRange { // this node doesn't know of the version's migration either
-		if err := ix.syncer.refreshLinearizable(ctx); err != nil {
-			return err
-		}
-	}
-	c := ix.catalog.current()
-	source := shardOf(c, ownerSlot)
-	if source == targetOf(c, ownerSlot) {
+// Shards learn of a migration one by one. A source that didn't know yet would count on in the previous migration's
+// range, without a floor. And it would keep the fence for an owner whose slot leaves, but later send a delayed creation
+// on to the target.
+func (ix *idIndex) informSource(ctx context.Context, c *command.Catalog, shard string) error {
+	if !isSource(c, shard) {
 		return nil
 	}
-	if move, _ := ix.informed.Load(source); move == c.GetMove() {
+	if move, _ := ix.informed.Load(shard); move == c.GetMove() {
 		return nil
 	}
-	if err := ix.syncer.assignSlots(ctx, slotAssignment(c, source)); err != nil {
+	if err := ix.syncer.assignSlots(ctx, slotAssignment(c, shard)); err != nil {
 		return err
 	}
-	ix.informed.Store(source, c.GetMove())
+	ix.informed.Store(shard, c.GetMove())
 	return nil
+}
+
+// learnMigrationOf must be called before a version is fenced. It refreshes the catalog if the version belongs to a
+// migration that this node doesn't know of, because informSource needs to know that migration's sources.
+func (ix *idIndex) learnMigrationOf(ctx context.Context, version uint64) error {
+	nextRange := (ix.catalog.current().GetMove() + 1) * command.VersionsPerMigration
+	if version <= nextRange {
+		return nil
+	}
+	return ix.syncer.refreshLinearizable(ctx)
 }

@@ -64,24 +64,33 @@ func (r *drainRace) start(name string, join ...*node) *node {
 }
 
 // propose is the nodes' intercept.
-func (r *drainRace) propose(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+func (r *drainRace) propose(n *node, w contract.Write, c *command.Command) (*command.Result, error) {
 	prepared := c.GetPrepare().GetMutations()
 	if r.frozen.Load() && len(prepared) > 0 && prepared[0].GetMoveAway() != nil {
 		return &command.Result{Outcome: command.Outcome_WRITE_CONFLICT}, nil
 	}
-	if h := r.holdFor(n, c); h != nil {
+	// A batch of entries has a short timeout, after which the write would go on without it. So such a batch is refused,
+	// and the entry is held when it is sent alone.
+	batched := c.GetSetIdEntries() != nil && w.Authenticated
+	if h := r.holdFor(n, c, !batched); h != nil {
+		if batched {
+			return &command.Result{Outcome: command.Outcome_WRITE_CONFLICT}, nil
+		}
 		<-h.released.Done()
 	}
 	c.ProposedMs = 1
 	return n.apply(c)
 }
 
-func (r *drainRace) holdFor(n *node, c *command.Command) *hold {
+// holdFor returns the hold that waits for a command, or nil. With count, the command counts as held.
+func (r *drainRace) holdFor(n *node, c *command.Command, count bool) *hold {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, h := range r.holds {
 		if n.name == h.shard && h.remaining > 0 && h.matches(c) {
-			h.remaining--
+			if count {
+				h.remaining--
+			}
 			return h
 		}
 	}
@@ -134,7 +143,9 @@ func (r *drainRace) delay(
 	r.t.Cleanup(w.running.Wait)
 	w.hold = r.hold(shard, 1, matches, func() {
 		w.running.Go(func() {
-			w.result, w.err = n.shards.ProposeFor(r.t.Context(), contract.Write{Operations: 1},
+			ctx, cancel := context.WithTimeout(r.t.Context(), 2*time.Minute)
+			defer cancel()
+			w.result, w.err = n.shards.ProposeFor(ctx, contract.Write{Operations: 1},
 				&command.Command{Op: &command.Command_Mutation{Mutation: m}})
 		})
 	})
@@ -155,7 +166,7 @@ func (w *delayedWrite) finish(want command.Outcome) {
 // drainB starts a migration that doesn't end while it is frozen.
 func (r *drainRace) drainB() {
 	r.t.Helper()
-	r.d.propose(put(r.d.idLike("must move", "b"), "text", ""))
+	r.d.propose(put("must move", "text", r.nameLeavingB(ownerSlot)))
 	r.frozen.Store(true)
 	eventually(r.t, "drain b", func() error { return r.d.shards.Drain(r.t.Context(), "b") })
 }
@@ -180,6 +191,27 @@ func (r *drainRace) whileDraining(shard string) *command.Catalog {
 	draining, err := beginDrain(r.d.shards.catalog.current(), shard)
 	must(r.t, err)
 	return rebalance(draining)
+}
+
+// whileFJoins returns the catalog with the migration that shard f would start by joining, after a drain has ended.
+func whileFJoins(draining *command.Catalog, drained string) *command.Catalog {
+	next := completeMigration(draining, drained, draining.GetMove())
+	next.Shards = append(next.Shards, &command.Shard{Name: "f", State: command.ShardState_JOINING})
+	return rebalance(next)
+}
+
+// awaitDrained waits until these nodes and their shards know that a drain has ended.
+func (r *drainRace) awaitDrained(remaining ...*node) {
+	r.t.Helper()
+	awaitBalanced(r.t, remaining)
+	eventually(r.t, "the shards have their new slots", func() error {
+		for _, n := range remaining {
+			if countBits(n.shards.syncer.assignment().GetArriving()) > 0 {
+				return errors.New("slots are arriving in " + n.name)
+			}
+		}
+		return nil
+	})
 }
 
 // movingName returns an id or an owner whose slot has a source in one catalog, and a target in the same or a later one.
@@ -260,7 +292,7 @@ func TestAFenceDoesNotCoverTheEntriesOfTheSlotsTarget(t *testing.T) {
 			r.c.batch(remove(id, true), put(id, "clears the entry", ""))
 			if test.afterMigration {
 				r.frozen.Store(false)
-				awaitBalanced(t, []*node{r.d, r.c, r.e})
+				r.awaitDrained(r.d, r.c, r.e)
 			}
 			if test.reassigned {
 				r.c.batch(remove(id, false), put(id, "live", owner))
@@ -358,33 +390,31 @@ func TestVersionsDoNotRepeatAfterTheRemovalOfAShard(t *testing.T) {
 // A shard clears the entry of one of its own owners without a fence. So while it doesn't know that the owner's slot
 // leaves, it must issue no version that the slot's target would accept. Only a write that was delayed while the id's
 // slot came to that shard asks it for such an entry.
-func TestASourceIssuesNoVersionOfAMigrationThatItDoesNotKnow(t *testing.T) {
+func TestASourceKnowsTheMigrationOfTheVersionsThatItIssues(t *testing.T) {
 	t.Parallel()
 	r := startDrainRace(t)
 	first := r.whileDraining("e")
-	second := completeMigration(first, "e", first.GetMove())
-	second.Shards = append(second.Shards, &command.Shard{Name: "f", State: command.ShardState_JOINING})
-	second = rebalance(second)
+	second := whileFJoins(first, "e")
 	id := r.movingName(command.Slot, first, "e", second, "b")
 	owner := r.movingName(ownerSlot, first, "b", second, "f")
+	former := r.movingName(ownerSlot, first, "c", second, "c")
 
 	write := r.delay(r.c, put(id, "late", owner), "e", func(c *command.Command) bool {
 		return c.GetSetIdEntries() != nil
 	})
 	eventually(t, "drain e", func() error { return r.d.shards.Drain(t.Context(), "e") })
-	awaitBalanced(t, []*node{r.d, r.b, r.c})
-	eventually(t, "b has its new slots", func() error {
-		if countBits(r.b.shards.syncer.assignment().GetArriving()) > 0 {
-			return errors.New("they are arriving")
-		}
-		return nil
-	})
+	r.awaitDrained(r.d, r.b, r.c)
 	r.d.propose(put("must move", "text", owner))
 	r.frozen.Store(true)
 	var f *node
 	newSlots := r.holdNewSlots("b", func() { f = r.start("f", r.d) })
-	r.awaitMigrating(r.c)
+	r.awaitMigrating(r.d, r.c)
 
+	// Shard c demands a version of the new migration. The delayed write continues from that version.
+	for _, owner := range []string{former, ""} {
+		r.d.propose(put(id, "before", owner))
+		r.d.propose(remove(id, false))
+	}
 	creation := r.hold("b", 1, carriesEntryVersion, write.release)
 	r.b.propose(put(id, "live", ""))
 	newSlots.release()
@@ -394,7 +424,36 @@ func TestASourceIssuesNoVersionOfAMigrationThatItDoesNotKnow(t *testing.T) {
 	r.wantOnlyIn(r.b, id)
 }
 
-// withVersionFloor relies on this.
+// The target of an id's slot becomes a source in the next migration, and gets no floor any more. While it doesn't know
+// of that migration, it must not repeat a version of the previous one.
+func TestVersionsDoNotRepeatInTheNextMigration(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	first := r.whileDraining("b")
+	second := whileFJoins(first, "b")
+	id := r.movingName(command.Slot, first, "b", second, "c")
+	former := r.d.ownersIn("e", 2)
+	owner := r.movingName(ownerSlot, first, "e", second, "e")
+	r.c.propose(put(id, "before", former[0]))
+	r.c.propose(remove(id, false))
+	r.drainB()
+	r.awaitMigrating(r.all...)
+	r.c.propose(put(id, "stale", former[1]))
+	r.c.propose(remove(id, false))
+
+	write := r.delay(r.d, put(id, "late", ""), "b", carriesFencedVersion)
+	r.c.batch(remove(id, true), put(id, "clears the entry", ""))
+	r.frozen.Store(false)
+	r.awaitDrained(r.d, r.c, r.e)
+	newSlots := r.holdNewSlots("c", func() { r.start("f", r.d) })
+	r.awaitMigrating(r.d, r.e)
+	r.e.batch(remove(id, false), put(id, "live", owner))
+	newSlots.release()
+	write.finish(command.Outcome_UPDATED)
+	r.wantOnlyIn(r.e, id)
+}
+
+// The partition of the versions relies on this.
 func TestNoShardBothGivesAndGetsSlots(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed(t), 0))
 	for range 200 {

@@ -319,13 +319,16 @@ func (rt *router) putCollection(
 // are applied or none. It uses a plain command if one shard is enough, and a cross-shard transaction otherwise. st is
 // nil unless the plan is a large put, which is always one operation.
 func (rt *router) attempt(ctx context.Context, w contract.Write, p *plan, st *staging) (*command.Result, error) {
+	if err := rt.ids.learnMigrationOf(ctx, p.highestReleasedVersion()); err != nil {
+		return nil, notApplied(err)
+	}
 	catalog := rt.catalog.current()
 	if p.restartFirstRoute(catalog) {
 		if err := rt.buildOperations(ctx, p); err != nil {
 			return nil, notApplied(err)
 		}
 	}
-	if err := rt.prepareReleases(ctx, p); err != nil {
+	if err := rt.informSourcesOfSteps(ctx, catalog, p); err != nil {
 		return nil, notApplied(err)
 	}
 	mutations := make([]*command.Mutation, len(p.operations))

@@ -197,14 +197,21 @@ func (p *plan) stepRoute(key stepKey, idSlot byte) *route {
 	return p.steps[key]
 }
 
-// prepareReleases is called before each attempt, because step 1 of a reassignment fences an entry.
-func (rt *router) prepareReleases(ctx context.Context, p *plan) error {
+// highestReleasedVersion returns the highest version of an id index entry that the plan's steps fence, or 0.
+func (p *plan) highestReleasedVersion() (version uint64) {
 	for _, o := range p.operations {
-		release := o.mutation.GetReleaseId()
-		if release == nil || o.route.slot == o.route.idSlot {
+		version = max(version, o.mutation.GetReleaseId().GetIdEntryVersion())
+	}
+	return version
+}
+
+// informSourcesOfSteps calls informSource for the steps that fence or write an id index entry.
+func (rt *router) informSourcesOfSteps(ctx context.Context, c *command.Catalog, p *plan) error {
+	for _, o := range p.operations {
+		if o.mutation.GetReleaseId() == nil && o.mutation.GetAssignId() == nil {
 			continue
 		}
-		if err := rt.ids.prepareFence(ctx, o.route.slot, release.GetIdEntryVersion()); err != nil {
+		if err := rt.ids.informSource(ctx, c, o.route.shard(c)); err != nil {
 			return err
 		}
 	}
