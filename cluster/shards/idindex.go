@@ -26,8 +26,8 @@ import (
 // idIndex writes the entries of the id index, compares the index with the documents, and repairs it. The entries
 // themselves are in the shards' states, and the router decides when a write needs one (propose_idindex.go).
 //
-// idIndex owns the queues of entries that wait to be written, the record of the shards that it has told of a migration,
-// and this node's last check. Each has its own lock.
+// idIndex owns the queues of entries that wait to be written, and this node's last check. Each has its own lock. It
+// also remembers which sources it has told of a migration.
 type idIndex struct {
 	*localNode
 	catalog *localCatalog
@@ -40,11 +40,9 @@ type idIndex struct {
 		proposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error)
 	}
 
-	mu       sync.Mutex                 // guards batchers, and is not held while a batcher's lock is taken
-	batchers map[string]*idEntryBatcher // by shard name, including this node's shard
-
-	// informed maps a shard's name to the number of the last migration of which informSource has told that shard.
-	informed sync.Map
+	mu            sync.Mutex                 // guards the maps, and is not held while a batcher's lock is taken
+	batchers      map[string]*idEntryBatcher // by shard name, including this node's shard
+	announcements map[string]*announcement   // the latest, by shard name
 
 	check idCheckState
 }

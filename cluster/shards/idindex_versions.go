@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -45,14 +46,50 @@ func (ix *idIndex) informSource(ctx context.Context, c *command.Catalog, shard s
 	if !isSource(c, shard) {
 		return nil
 	}
-	if move, _ := ix.informed.Load(shard); move == c.GetMove() {
-		return nil
+	a := ix.announce(c, shard)
+	select {
+	case <-a.done:
+		return a.err
+	case <-ctx.Done():
+		return contract.ErrExpired
+	case <-ix.ctx.Done():
+		return contract.ErrShutdown
 	}
-	if err := ix.syncer.assignSlots(ctx, slotAssignment(c, shard)); err != nil {
-		return err
+}
+
+// announcement is a SetSlots with which this node tells a source of a migration.
+type announcement struct {
+	move uint64
+	done chan struct{}
+	err  error // set before done is closed
+}
+
+// announce returns the announcement of a catalog's migration to a shard, and sends it unless it is under way or has
+// succeeded. All writes share it, like a single flight, so that a batch doesn't send one for each of its entries.
+func (ix *idIndex) announce(c *command.Catalog, shard string) *announcement {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	if a := ix.announcements[shard]; a != nil && a.move == c.GetMove() && !a.failed() {
+		return a
 	}
-	ix.informed.Store(shard, c.GetMove())
-	return nil
+	a := &announcement{move: c.GetMove(), done: make(chan struct{})}
+	ix.announcements[shard] = a
+	ix.run(func(ctx context.Context) {
+		defer close(a.done)
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		a.err = ix.syncer.assignSlots(ctx, slotAssignment(c, shard))
+	})
+	return a
+}
+
+func (a *announcement) failed() bool {
+	select {
+	case <-a.done:
+		return a.err != nil
+	default:
+		return false
+	}
 }
 
 // learnMigrationOf must be called before a version is fenced. It refreshes the catalog if the version belongs to a

@@ -453,6 +453,31 @@ func TestVersionsDoNotRepeatInTheNextMigration(t *testing.T) {
 	r.wantOnlyIn(r.e, id)
 }
 
+func TestConcurrentWritesInformASourceOnce(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	r.drainB()
+	r.awaitMigrating(r.all...)
+	owner := r.d.ownersIn("c", 1)[0]
+	var puts []*command.Mutation
+	for i := range 50 {
+		puts = append(puts, put(r.d.idLike(fmt.Sprint(i, "-"), "b"), "text", owner))
+	}
+	before := len(r.b.logged())
+	if result := r.c.batch(puts...); !result.GetOutcome().Applied() {
+		t.Fatal(result)
+	}
+	sent := 0
+	for _, c := range r.b.logged()[before:] {
+		if c.GetSetSlots() != nil {
+			sent++
+		}
+	}
+	if sent > 2 { // the other one is from default, and may be late
+		t.Errorf("shard b got its slots %d times", sent)
+	}
+}
+
 // The partition of the versions relies on this.
 func TestNoShardBothGivesAndGetsSlots(t *testing.T) {
 	random := rand.New(rand.NewPCG(seed(t), 0))

@@ -150,7 +150,7 @@ func assemble(o Options) *Shards {
 	reads := newClusterReader(ln, catalog, client, syncer)
 	ids := &idIndex{
 		localNode: ln, catalog: catalog, client: client, syncer: syncer, reads: reads,
-		batchers: map[string]*idEntryBatcher{},
+		batchers: map[string]*idEntryBatcher{}, announcements: map[string]*announcement{},
 	}
 	writes := &router{
 		localNode: ln, catalog: catalog, client: client, syncer: syncer, txns: txns, reads: reads, ids: ids,
