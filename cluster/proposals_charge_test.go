@@ -217,8 +217,10 @@ func TestANewLeaderEstimatesOnlyWhenItHasAppliedItsLog(t *testing.T) {
 		return next != nil
 	})
 	// The leader's own commands wait for the state machine too, so this one can't go through the queue.
-	_, err = next.proposals.prepare(put("d", "y"), nil)
-	must(t, err)
+	eventually(t, "the leader has compared the clocks", func() error {
+		_, err := next.proposals.prepare(put("d", "y"), nil)
+		return err
+	})
 	if err := next.proposals.awaitInherited(t.Context()); !errors.Is(err, contract.ErrNotReady) {
 		t.Errorf("the leader has not waited for its log: %v", err)
 	}
