@@ -249,7 +249,7 @@ func TestCachedVectorsStayBelowTheirLimit(t *testing.T) {
 	}
 }
 
-//test:long
+//test:timed
 func TestReindexAfterMostSnippetsWereDeleted(t *testing.T) {
 	db := searched(t, t.TempDir())
 	var c *snippet.Collection
