@@ -22,10 +22,19 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// backupTask runs `snipctl backup` and returns the finished task.
+// backupTask runs `snipctl backup` and returns the finished task. A node that has a store in its settings starts tasks
+// of its own, such as its first backup, and backupTask waits for those.
 func backupTask(t *testing.T, nodes []*proctest.Node, store string, args ...string) (task wire.BackupTask) {
 	t.Helper()
-	code, out := snipctl(t, nodes, append([]string{"backup", "-o", "json", "--to", "file://" + store}, args...)...)
+	var code int
+	var out string
+	proctest.Eventually(t, "the node has no other backup task", func() error {
+		code, out = snipctl(t, nodes, append([]string{"backup", "-o", "json", "--to", "file://" + store}, args...)...)
+		if strings.Contains(out, "busy with another backup task") {
+			return errNotYet
+		}
+		return nil
+	})
 	if code != 0 {
 		t.Fatalf("backup %s: exit code %d\n%s", args, code, out)
 	}
