@@ -277,7 +277,7 @@ func (n *node) sendFirst(tb testing.TB, query string) (answers int, last wire.Im
 	return answers, parseLines(tb, text)[0]
 }
 
-//test:long
+//test:timed
 func TestImportWhoseAnswersAreNotRead(t *testing.T) {
 	leader, follower := startPair(t, func(o *settings) { o.ImportStall = 200 * time.Millisecond })
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
