@@ -46,6 +46,14 @@ func (x *searcher) names() text.Names {
 	return *x.queryNames
 }
 
+// correctedNames returns the names in the query after the correction of typos.
+func (x *searcher) correctedNames() text.Names {
+	if x.parsedNames == nil {
+		x.parsedNames = new(text.NamesIn(string(x.coll.Analyzer), x.parsed))
+	}
+	return *x.parsedNames
+}
+
 // capForSimilarName returns the upper limit for the relevance of a text. The limit is 1 unless the text may have a
 // similar name in place of a name in the query, such as Kirsten for Kristen.
 func (x *searcher) capForSimilarName(content string) float64 {
@@ -54,7 +62,7 @@ func (x *searcher) capForSimilarName(content string) float64 {
 	}
 	mayBeForm := !x.names().MixedUpIn(content)
 	// If typo correction has turned the query's name into the hit's, the user may have meant this hit.
-	corrected := x.parsed != "" && !text.NamesIn(string(x.coll.Analyzer), x.parsed).MixedUpIn(content)
+	corrected := x.parsed != "" && !x.correctedNames().MixedUpIn(content)
 	if mayBeForm || corrected {
 		return rank.CorrectedNameRelevance
 	}

@@ -142,8 +142,9 @@ type searcher struct {
 	selected *Selection
 	// slowFilter means that an attempt to resolve the filter quickly has failed.
 	slowFilter bool
-	// queryNames is nil until relevance needs them.
-	queryNames *text.Names
+	// queryNames and parsedNames are the names in the query as typed and in parsed. They are nil until relevance needs
+	// them.
+	queryNames, parsedNames *text.Names
 	// merged: the lists of hits will be merged with those of other shards.
 	merged bool
 	// permit is set while the search ranks. The copies that within makes share it.

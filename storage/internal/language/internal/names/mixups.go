@@ -24,7 +24,7 @@ type Name struct {
 	capitalizedWord
 	// certain is false if the word would have a capital letter anyway, as the first one of a sentence has.
 	certain bool
-	// query is the whole text, whose language may show that the word is no name.
+	// query is the beginning of the query, whose language may show that the word is no name.
 	query string
 }
 
@@ -34,9 +34,10 @@ const maxNames = 16
 // In returns the capitalized words of a query.
 func In(query string) (names Names) {
 	heading := isInTitleCase(query)
+	beginning := query[:min(len(query), maxQuestionBytes)]
 	for w := range capitalizedWords(query) {
 		certain := w.inSentence && !heading
-		names = append(names, Name{capitalizedWord: w, certain: certain, query: query})
+		names = append(names, Name{capitalizedWord: w, certain: certain, query: beginning})
 		if len(names) == maxNames {
 			break
 		}

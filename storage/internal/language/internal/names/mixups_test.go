@@ -78,3 +78,13 @@ func TestAnotherFormOfAWordIsNoMixUp(t *testing.T) {
 		}
 	}
 }
+
+func TestNamesKeepOnlyTheBeginningOfALongQuery(t *testing.T) {
+	names := In(strings.Repeat("-", 64<<10) + " Is Mario allergic?")
+	if !names.MixedUpIn("Maria is allergic.") {
+		t.Fatal("the name at the end of the query is ignored")
+	}
+	if kept := len(names[0].query); kept > 2<<10 {
+		t.Errorf("%d bytes of the query are read for each hit", kept)
+	}
+}

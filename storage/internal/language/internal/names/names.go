@@ -20,6 +20,10 @@ import (
 // minNameLetters is the length of the shortest name. Every word of two letters is one edit away from many others.
 const minNameLetters = 3
 
+// maxQuestionBytes bounds how much of a query is read for each hit. A limit on words doesn't do that, because a word,
+// or the gap between two words, can be as long as the query.
+const maxQuestionBytes = 1 << 10
+
 // EachSure calls fn with each word of a query that is surely a name, because it is capitalized in the middle of a
 // sentence. It finds none if the query is in title case.
 func EachSure(query string, fn func(word string)) {

@@ -50,6 +50,9 @@ func MayShareOnlyName(query, s string) bool {
 // returns nil if s can't be a match by name alone: the query has no name, s contains a content word of the query other
 // than as a name, or s contains all the query's content words.
 func wordsFoundAsNames(query, s string) []askedWord {
+	if len(query) > maxQuestionBytes { // a pasted text, which no name dominates
+		return nil
+	}
 	// A script without spaces can't be split into words, so the text would wrongly seem to share none with the query.
 	if strings.ContainsFunc(query, lexicon.Unspaced) {
 		return nil

@@ -1,6 +1,9 @@
 package names
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestATextThatSharesOnlyAName(t *testing.T) {
 	for _, test := range []struct {
@@ -56,5 +59,22 @@ func TestATitleMayHaveTheOnlySharedName(t *testing.T) {
 		if got := MayShareOnlyName(test.query, test.text); got != test.want {
 			t.Errorf("%q and %q: got %v", test.query, test.text, got)
 		}
+	}
+}
+
+// Each hit of a search is compared with the query, so that comparison must not read a long query.
+func TestAPastedTextIsNoQuestion(t *testing.T) {
+	const question, hit = "When is Lucia's birthday?", "Lucia has two cats."
+	for name, pasted := range map[string]string{
+		"many words":   strings.Repeat(" word", maxQuestionWords),
+		"a long word":  " " + strings.Repeat("x", 64<<10),
+		"a long ruler": strings.Repeat("-", 64<<10),
+	} {
+		if SharesOnlyName(question+pasted, hit) || MayShareOnlyName(question+pasted, hit) {
+			t.Errorf("a query with %s counts as a question", name)
+		}
+	}
+	if padded := question + strings.Repeat(" ", 500); !SharesOnlyName(padded, hit) {
+		t.Error("a question from an indented template isn't recognized")
 	}
 }
