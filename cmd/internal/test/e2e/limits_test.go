@@ -14,34 +14,20 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// onOneShardAndTwo runs a test against a single node, and against two shards of one node each. Both run beside other
-// tests.
+// onOneShardAndTwo runs a test against a single node, and against two shards of one node each.
 func onOneShardAndTwo(t *testing.T, test func(t *testing.T, nodes []*proctest.Node)) {
 	skipIfShort(t)
 	t.Parallel()
 	for _, name := range []string{"one", "two"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, startShards(t, name))
+			c := proctest.Start(t, proctest.Options{Nodes: 1})
+			if name == "two" {
+				c.AddShard("b", 1)
+			}
+			test(t, c.Nodes)
 		})
 	}
-}
-
-// aloneOnOneShardAndTwo is onOneShardAndTwo for a test that saturates the CPU, and so must not run beside other tests.
-func aloneOnOneShardAndTwo(t *testing.T, test func(t *testing.T, nodes []*proctest.Node)) {
-	skipIfShort(t)
-	for _, name := range []string{"one", "two"} {
-		t.Run(name, func(t *testing.T) { test(t, startShards(t, name)) })
-	}
-}
-
-// startShards starts "one" or "two" shards of one node each.
-func startShards(t *testing.T, shards string) []*proctest.Node {
-	c := proctest.Start(t, proctest.Options{Nodes: 1})
-	if shards == "two" {
-		c.AddShard("b", 1)
-	}
-	return c.Nodes
 }
 
 // importAll stores documents in a collection, which is given by its path.
@@ -75,7 +61,7 @@ func listAll(n *proctest.Node, collection string, query url.Values, body any) (a
 
 //test:shards
 func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
-	aloneOnOneShardAndTwo(t, func(t *testing.T, nodes []*proctest.Node) {
+	onOneShardAndTwo(t, func(t *testing.T, nodes []*proctest.Node) {
 		const collection, stored = "/v1/collections/limits", snippet.MaxPage
 		longest := func(i, length int) string { return fmt.Sprintf("%s%06d", strings.Repeat("ä", length/2-3), i) }
 		var ids, values []string
