@@ -283,7 +283,7 @@ func TestImportWhoseAnswersAreNotRead(t *testing.T) {
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
 		answers, last := n.sendFirst(t, "")
 		if last.LastLine != answers || last.Code != string(wire.CodeTimeout) ||
-			!strings.Contains(last.Detail, "results=errors") {
+			!strings.Contains(last.Detail, "were not read") || !strings.Contains(last.Detail, "results=errors") {
 			t.Errorf("%s: after %d answers: %+v", name, answers, last)
 		}
 	}

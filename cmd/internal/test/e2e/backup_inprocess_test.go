@@ -30,8 +30,9 @@ func backupTask(t *testing.T, nodes []*proctest.Node, store string, args ...stri
 	var out string
 	proctest.Eventually(t, "the node has no other backup task", func() error {
 		code, out = snipctl(t, nodes, append([]string{"backup", "-o", "json", "--to", "file://" + store}, args...)...)
-		if strings.Contains(out, "busy with another backup task") {
-			return errNotYet
+		const unavailable = 5 // a busy node that knows of a gap in the log gives another exit code
+		if code == unavailable && strings.Contains(out, "busy with another backup task") {
+			return errors.New(out)
 		}
 		return nil
 	})
