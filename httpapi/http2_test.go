@@ -23,6 +23,8 @@ import (
 // With HTTP/2, a passed deadline ends a request even if nobody reads or writes, and all requests of a
 // client share a connection. If the node itself delays two imports for longer than a client may pause, they
 // must not time out, and other writes must not be blocked.
+//
+//test:timed
 func TestSlowImportsOverHTTP2(t *testing.T) {
 	if testing.Short() {
 		t.Skip("waits for seconds")

@@ -217,6 +217,8 @@ func TestUnreachableNode(t *testing.T) {
 }
 
 // A command that gets no answer says so, and ends sooner than its requests would if no node runs.
+//
+//test:timed
 func TestNoNodeRuns(t *testing.T) {
 	url := unreachable()
 	got := snipctl(t, url, "", "--timeout", "300ms", "search", "c", "text")

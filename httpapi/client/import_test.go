@@ -289,6 +289,7 @@ func TestImportStopsOnCallbackError(t *testing.T) {
 	}
 }
 
+//test:timed
 func TestStalledImportIsResumed(t *testing.T) {
 	c := newFakeCluster(t, 1)
 	c.setHook(onFirst(func(n *fakeNode, w http.ResponseWriter, r *http.Request, _ []byte) {
