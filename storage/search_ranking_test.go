@@ -182,6 +182,7 @@ func TestANameAloneMakesNoGoodMatch(t *testing.T) {
 		good           bool
 	}{
 		{"What is Tom Becker's salary?", "Tom Becker drives a van.", false},
+		{"What is Tom Becker's salary?" + strings.Repeat("\n", 2000), "Tom Becker drives a van.", false},
 		{"What does Tom Becker drive?", "Tom Becker drives a van.", true},
 		{"Who is Tom Becker?", "Tom Becker drives a van.", true},
 		{"Wann ist der Termin?", "Die Termine sind am Montag.", true},

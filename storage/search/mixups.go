@@ -2,6 +2,7 @@ package search
 
 import (
 	"cmp"
+	"strings"
 
 	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/text"
@@ -18,7 +19,7 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	similarName := x.names().MayBeMixedUpIn(content)
+	similarName := x.names().typed.MayBeMixedUpIn(content)
 	onlyName := relevance > rank.CorrectedNameRelevance && x.mayShareOnlyName(content)
 	if !similarName && !onlyName {
 		return relevance, nil
@@ -32,37 +33,45 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 		relevance = min(relevance, x.capForSimilarName(d.Title+"\n"+content))
 	}
 	sharesDate := x.understanding.Around.Bounded() && x.understanding.Around.Has(d.CreatedMs)
-	if onlyName && !sharesDate && text.SharesOnlyName(cmp.Or(x.parsed, x.q.Text), d.Title+"\n"+content) {
+	if onlyName && !sharesDate && text.SharesOnlyName(x.names().question, d.Title+"\n"+content) {
 		relevance = min(relevance, rank.CorrectedNameRelevance)
 	}
 	return relevance, nil
 }
 
-// names returns the names in the query as it was typed.
-func (x *searcher) names() text.Names {
-	if x.queryNames == nil {
-		x.queryNames = new(text.NamesIn(string(x.coll.Analyzer), x.q.Text))
-	}
-	return *x.queryNames
+// queryNames is what the rules about names need of a query. It is derived once for all hits, because a query can be
+// long.
+type queryNames struct {
+	// typed are the names in the query as it was typed, and corrected those after the correction of typos.
+	typed, corrected text.Names
+	// question is the corrected query without the white space around it, which must not count as its length.
+	question string
 }
 
-// correctedNames returns the names in the query after the correction of typos.
-func (x *searcher) correctedNames() text.Names {
-	if x.parsedNames == nil {
-		x.parsedNames = new(text.NamesIn(string(x.coll.Analyzer), x.parsed))
+// names returns the queryNames of the search.
+func (x *searcher) names() *queryNames {
+	if x.queryNames != nil {
+		return x.queryNames
 	}
-	return *x.parsedNames
+	analyzer := string(x.coll.Analyzer)
+	corrected := cmp.Or(x.parsed, x.q.Text)
+	typed := text.NamesIn(analyzer, x.q.Text)
+	x.queryNames = &queryNames{typed: typed, corrected: typed, question: strings.TrimSpace(corrected)}
+	if corrected != x.q.Text {
+		x.queryNames.corrected = text.NamesIn(analyzer, corrected)
+	}
+	return x.queryNames
 }
 
 // capForSimilarName returns the upper limit for the relevance of a text. The limit is 1 unless the text may have a
 // similar name in place of a name in the query, such as Kirsten for Kristen.
 func (x *searcher) capForSimilarName(content string) float64 {
-	if !x.names().MayBeMixedUpIn(content) {
+	if !x.names().typed.MayBeMixedUpIn(content) {
 		return 1
 	}
-	mayBeForm := !x.names().MixedUpIn(content)
+	mayBeForm := !x.names().typed.MixedUpIn(content)
 	// If typo correction has turned the query's name into the hit's, the user may have meant this hit.
-	corrected := x.parsed != "" && !x.correctedNames().MixedUpIn(content)
+	corrected := !x.names().corrected.MixedUpIn(content)
 	if mayBeForm || corrected {
 		return rank.CorrectedNameRelevance
 	}
@@ -75,5 +84,5 @@ func (x *searcher) mayShareOnlyName(content string) bool {
 	if x.q.VectorWithoutNames && text.IsTurn(content) {
 		return false
 	}
-	return text.MayShareOnlyName(cmp.Or(x.parsed, x.q.Text), content)
+	return text.MayShareOnlyName(x.names().question, content)
 }

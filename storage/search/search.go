@@ -142,9 +142,8 @@ type searcher struct {
 	selected *Selection
 	// slowFilter means that an attempt to resolve the filter quickly has failed.
 	slowFilter bool
-	// queryNames and parsedNames are the names in the query as typed and in parsed. They are nil until relevance needs
-	// them.
-	queryNames, parsedNames *text.Names
+	// queryNames is nil until relevance needs them.
+	queryNames *queryNames
 	// merged: the lists of hits will be merged with those of other shards.
 	merged bool
 	// permit is set while the search ranks. The copies that within makes share it.

@@ -39,7 +39,7 @@ func (x *searcher) parse(query string) error {
 		x.textQuery = text.Parse(x.index.Analyzer, query)
 	}
 	x.parsed = query
-	x.parsedNames = nil
+	x.queryNames = nil // they depend on parsed
 	x.textQuery.MarkCorrections(x.index.Analyzer, x.q.Text, query)
 	x.textIndex.IndexTinyOwners(x.ctx, x.index)
 	return x.index.AddForms(x.textQuery)

@@ -84,7 +84,7 @@ func TestNamesKeepOnlyTheBeginningOfALongQuery(t *testing.T) {
 	if !names.MixedUpIn("Maria is allergic.") {
 		t.Fatal("the name at the end of the query is ignored")
 	}
-	if kept := len(names[0].query); kept > 2<<10 {
+	if kept := len(names[0].query); kept > 1024 {
 		t.Errorf("%d bytes of the query are read for each hit", kept)
 	}
 }

@@ -65,16 +65,17 @@ func TestATitleMayHaveTheOnlySharedName(t *testing.T) {
 // Each hit of a search is compared with the query, so that comparison must not read a long query.
 func TestAPastedTextIsNoQuestion(t *testing.T) {
 	const question, hit = "When is Lucia's birthday?", "Lucia has two cats."
+	const room = 1024 - len(question)
 	for name, pasted := range map[string]string{
 		"many words":   strings.Repeat(" word", maxQuestionWords),
-		"a long word":  " " + strings.Repeat("x", 64<<10),
-		"a long ruler": strings.Repeat("-", 64<<10),
+		"a long word":  " " + strings.Repeat("x", room),
+		"a long ruler": strings.Repeat("-", room+1),
 	} {
 		if SharesOnlyName(question+pasted, hit) || MayShareOnlyName(question+pasted, hit) {
 			t.Errorf("a query with %s counts as a question", name)
 		}
 	}
-	if padded := question + strings.Repeat(" ", 500); !SharesOnlyName(padded, hit) {
-		t.Error("a question from an indented template isn't recognized")
+	if !SharesOnlyName(question+strings.Repeat("-", room), hit) {
+		t.Error("a query of 1 KiB doesn't count as a question")
 	}
 }
