@@ -71,19 +71,19 @@ func Highlight(a *Analyzer, q *Query, s string) []string {
 // queryTerms are the terms and prefixes of a query, except excluded ones.
 type queryTerms struct {
 	terms    map[string]bool
-	prefixes []string
+	prefixes map[string]bool
 }
 
 func (q *Query) positiveTerms() *queryTerms {
 	if q.terms != nil {
 		return q.terms
 	}
-	q.terms = &queryTerms{terms: make(map[string]bool)}
+	q.terms = &queryTerms{terms: make(map[string]bool), prefixes: make(map[string]bool)}
 	for _, c := range q.Clauses {
 		switch {
 		case c.Not:
 		case c.Prefix:
-			q.terms.prefixes = append(q.terms.prefixes, c.Terms[0])
+			q.terms.prefixes[c.Terms[0]] = true
 		default:
 			for _, term := range c.Terms {
 				q.terms.terms[term] = true
@@ -126,10 +126,21 @@ func (q *Query) markedTerms(a *Analyzer) *queryTerms {
 	return q.marked
 }
 
+// has reports whether a term is one of the terms, or begins with one of the prefixes.
 func (q *queryTerms) has(term []byte) bool {
-	return q.terms[string(term)] || slices.ContainsFunc(q.prefixes, func(prefix string) bool {
-		return strings.HasPrefix(string(term), prefix)
-	})
+	if q.terms[string(term)] {
+		return true
+	}
+	if len(q.prefixes) == 0 {
+		return false
+	}
+	// A term is short, and a query may have thousands of prefixes. So the term's beginnings are looked up.
+	for length := range len(term) + 1 {
+		if q.prefixes[string(term[:length])] {
+			return true
+		}
+	}
+	return false
 }
 
 // In reports whether a text contains a term of the query.

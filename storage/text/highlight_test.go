@@ -18,6 +18,7 @@ func TestStopWordsAreHighlightedOnlyIfTheQueryNeedsThem(t *testing.T) {
 			"+the crate":                  "<em>The</em> type of a <em>crate</em>",
 			"of the -barge":               "<em>The</em> type <em>of</em> a crate",
 			"the cra*":                    "The type of a <em>crate</em>",
+			"type* rat* crater*":          "The <em>type</em> of a crate",
 		} {
 			if got := strings.Join(Highlight(a, Parse(a, query), content), "¶"); got != want {
 				t.Errorf("%s, %s: got %q, want %q", name, query, got, want)
