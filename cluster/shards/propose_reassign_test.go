@@ -2,7 +2,6 @@ package shards
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"testing"
@@ -84,12 +83,7 @@ func TestTheLargestBatchesReassignIDs(t *testing.T) {
 		before := entries(all)
 		r := n.batch(mutations...)
 		// The response waits only for finishWait, and the counts below are read from the shards, past any lock.
-		eventually(t, "the transaction is finished", func() error {
-			if len(all[0].state.PreparedParts())+len(all[1].state.PreparedParts()) > 0 {
-				return errors.New("a part is prepared")
-			}
-			return nil
-		})
+		awaitNoTxns(t, all)
 		if used := entries(all) - before; used > documents/2 {
 			t.Errorf("that took %d entries: the documents are handled one by one", used)
 		}
