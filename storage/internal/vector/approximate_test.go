@@ -353,6 +353,28 @@ func TestApproximateKernelsAgree(t *testing.T) {
 	}
 }
 
+// The flat scan has a kernel for each instruction set, and each has unrolled copies for 384 dimensions, with and
+// without the row field. With 4,160 dimensions, every kernel sums a code in several runs, and the last run is short.
+func TestFlatScansAgree(t *testing.T) {
+	for _, dim := range []int{64, 384, 4160} {
+		c := newCorpus(synthetic(dim, 5, 0.8, nil), 303, 1)
+		for _, c.kind = range []IndexKind{ListsAndFlat, FlatOnly} {
+			c.build(t)
+			var portable *prober
+			eachLevel(func() {
+				p := new(prober)
+				p.begin(c.search(c.queries[0], 0, nil), c.n+1, Effort{deviations: 1}) // so it has no floor
+				must(t, p.scanFlat(t.Context()))
+				portable = cmp.Or(portable, p)
+				if len(p.candidates) != c.n || !slices.Equal(p.candidates, portable.candidates) {
+					t.Errorf("%d dimensions, kind %v, level %d: the %d candidates differ from the portable ones",
+						dim, c.kind, level, len(p.candidates))
+				}
+			})
+		}
+	}
+}
+
 // New vectors are found both before and after they are indexed. Deleted vectors are never found, and don't crowd live
 // vectors out of the result.
 //

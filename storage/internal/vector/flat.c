@@ -131,22 +131,22 @@ INLINE int scan(sum_kernel kernel, int lanes, const uint8_t* codes,
    : dim == 384 && size == 56 ? SCAN_WITH(kernel, lanes, 384, 56) \
                               : SCAN_WITH(kernel, lanes, dim, size))
 
-// The portable kernel uses the compiler's vector types, which become AVX2 or
-// NEON. The sums are integers, so the width doesn't change the result.
-#if defined(__x86_64__)
-#define LANES 32
-#else
+// Byte j of word b has bit b set. It selects the sign of value 8 · b + j.
+static const uint64_t bits[8] = {
+#define BIT(b) 0x0101010101010101ull << (b)
+    BIT(0), BIT(1), BIT(2), BIT(3), BIT(4), BIT(5), BIT(6), BIT(7)};
+
+// The portable kernel uses the compiler's vector types, which become SSE2 or
+// NEON. They must not be wider than those registers: GCC would compare them
+// byte by byte, and take a minute to compile the unrolled loops. The sums are
+// integers, so a kernel's width doesn't change the result.
 #define LANES 16
-#endif
 
 INLINE uint64_t sums_portable(const snip_code* const codes[4], int from, int to,
                               const int8_t* query) {
   typedef uint8_t bytes __attribute__((vector_size(LANES)));
   typedef uint16_t shorts __attribute__((vector_size(LANES)));
   typedef uint64_t words __attribute__((vector_size(LANES)));
-  static const uint64_t bits[8] = {
-#define BIT(b) 0x0101010101010101ull << (b)
-      BIT(0), BIT(1), BIT(2), BIT(3), BIT(4), BIT(5), BIT(6), BIT(7)};
   words all = {0};
 #pragma GCC unroll 4
   for (int c = 0; c < 4; c++) {
@@ -172,16 +172,44 @@ INLINE uint64_t sums_portable(const snip_code* const codes[4], int from, int to,
   return total;
 }
 
-MULTIVERSIONED static int scan_portable(const uint8_t* codes,
-                                        const int32_t* ids, int n, int dim,
-                                        int size, const int8_t* restrict query,
-                                        const snip_probe* probe,
-                                        snip_candidate* restrict found) {
+static int scan_portable(const uint8_t* codes, const int32_t* ids, int n,
+                         int dim, int size, const int8_t* restrict query,
+                         const snip_probe* probe,
+                         snip_candidate* restrict found) {
   return SCAN(sums_portable, LANES);
 }
 
 #if defined(__x86_64__)
 #include <immintrin.h>
+
+// As in the portable kernel, comparing copies of a word with bits gives a mask.
+__attribute__((target("avx2"))) INLINE uint64_t sums_avx2(
+    const snip_code* const codes[4], int from, int to, const int8_t* query) {
+  __m256i all = _mm256_setzero_si256();
+#pragma GCC unroll 4
+  for (int c = 0; c < 4; c++) {
+    __m256i sums = _mm256_set1_epi8(-128);
+    for (int i = from; i < to; i++) {
+      const __m256i copies = _mm256_set1_epi64x(word_of(codes[c], i));
+      for (int j = 0; j < 64; j += 32) {
+        const __m256i bit = _mm256_loadu_si256((const void*)(bits + j / 8));
+        const __m256i values =
+            _mm256_loadu_si256((const void*)(query + 64 * i + j));
+        const __m256i mask = _mm256_cmpeq_epi8(copies & bit, bit);
+        sums = _mm256_add_epi8(sums, values & mask);
+      }
+    }
+    all |= _mm256_sad_epu8(sums, _mm256_setzero_si256()) << 16 * c;
+  }
+  return all[0] + all[1] + all[2] + all[3];
+}
+
+__attribute__((target("avx2"))) static int scan_avx2(
+    const uint8_t* codes, const int32_t* ids, int n, int dim, int size,
+    const int8_t* restrict query, const snip_probe* probe,
+    snip_candidate* restrict found) {
+  return SCAN(sums_avx2, 32);
+}
 
 // A word of a code is the mask of one addition.
 __attribute__((target("avx512f,avx512bw"))) INLINE uint64_t sums_avx512(
@@ -213,6 +241,9 @@ int snip_flat_scan(int level, const uint8_t* codes, const int32_t* ids, int n,
 #if defined(__x86_64__)
   if (has_masks(level)) {
     return scan_avx512(codes, ids, n, dim, size, query, probe, found);
+  }
+  if (level >= SNIP_AVX2) {
+    return scan_avx2(codes, ids, n, dim, size, query, probe, found);
   }
 #endif
   (void)level;
