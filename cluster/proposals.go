@@ -56,9 +56,11 @@ type proposal struct {
 	reserved bool
 
 	state  atomic.Int32
-	done   chan struct{} // closed once result and err are set
+	done   chan struct{} // closed once result, err or bytesToReserve is set
 	result *command.Result
 	err    error
+	// bytesToReserve is positive if the command wasn't proposed, because its caller must first get the reservation.
+	bytesToReserve int64
 }
 
 // proposals forms entries from the commands that wait, and hands them to Raft.
@@ -259,14 +261,14 @@ func (p *proposals) check(c *command.Command, encoded []byte) error {
 // applied.
 func (p *proposals) await(ctx context.Context, pr *proposal) (*command.Result, error) {
 	result, err := p.awaitOnce(ctx, pr)
-	needs, ok := errors.AsType[*needsReservation](err)
-	if !ok {
+	if err != nil || pr.bytesToReserve == 0 {
 		return result, err
 	}
-	if pr, err = p.reserveAndEnqueue(ctx, pr, needs.bytes); err != nil {
+	reserved, err := p.reserveAndEnqueue(ctx, pr)
+	if err != nil {
 		return nil, err
 	}
-	return p.awaitOnce(ctx, pr)
+	return p.awaitOnce(ctx, reserved)
 }
 
 func (p *proposals) awaitOnce(ctx context.Context, pr *proposal) (*command.Result, error) {

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -42,15 +41,26 @@ type EntryCosts struct {
 	MakeRoom func(bytes int64) bool
 }
 
-// needsReservation is the error of a proposal whose caller must get the reservation, and then queue it again.
-type needsReservation struct{ bytes int64 }
+// instruction says what becomes of a proposal once its cost is known.
+type instruction int
 
-func (e *needsReservation) Error() string {
-	return fmt.Sprintf("cluster: the command needs a reservation of %d bytes", e.bytes)
+const (
+	joinEntry        instruction = iota
+	deferToNextEntry             // it goes back to the front of its owner's queue
+	reserveFirst                 // its caller gets the reservation, and queues it again
+	sendAlone                    // the node that forwarded it repeats it in a request of its own
+	sendAloneToWait              // like sendAlone, and that request will wait for the reservation
+	refuse                       // it fails, and isn't applied
+)
+
+// verdict is an instruction with its argument.
+type verdict struct {
+	instruction instruction
+	bytes       int64 // for reserveFirst: the memory that the proposal needs
+	err         error // for refuse
 }
 
-// errDeferred leaves a proposal to the next entry.
-var errDeferred = errors.New("cluster: the command doesn't fit into this entry")
+func refusal(err error) verdict { return verdict{instruction: refuse, err: err} }
 
 // hasCost reports whether a command may touch stored documents.
 func hasCost(c *command.Command) bool {
@@ -70,28 +80,30 @@ func (p *proposals) charge(ctx context.Context, batch []*proposal) []*proposal {
 	}
 	behind := p.awaitInherited(ctx)
 	var entry command.Cost
-	var verdicts map[*proposal]error
+	var verdicts map[*proposal]verdict // of the proposals that don't join the entry
 	var deferring []fair.Owner
 	for _, pr := range batch {
-		var err error
+		var v verdict
 		switch {
 		case pr.command == nil:
+			continue
 		case behind != nil:
-			err = behind
+			v = refusal(behind)
 		case len(deferring) == maxDeferringOwners || slices.Contains(deferring, pr.owner):
-			err = errDeferred // an owner's commands stay in their order
+			v = verdict{instruction: deferToNextEntry} // an owner's commands stay in their order
 		default:
-			if err = p.addCost(ctx, &entry, pr); errors.Is(err, errDeferred) {
+			v = p.addCost(ctx, &entry, pr)
+			if v.instruction == deferToNextEntry {
 				deferring = append(deferring, pr.owner)
 			}
 		}
-		if err == nil {
+		if v.instruction == joinEntry {
 			continue
 		}
 		if verdicts == nil {
-			verdicts = map[*proposal]error{}
+			verdicts = map[*proposal]verdict{}
 		}
-		verdicts[pr] = err
+		verdicts[pr] = v
 	}
 	if verdicts == nil {
 		return batch
@@ -114,13 +126,13 @@ func (p *proposals) awaitInherited(ctx context.Context) error {
 	return nil
 }
 
-// addCost adds a proposal's cost to that of the entry, or returns why the proposal can't be part of the entry.
-func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *proposal) error {
+// addCost decides what becomes of a proposal, and adds its cost to that of the entry if it joins the entry.
+func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *proposal) verdict {
 	cost, err := p.costs.Estimate(ctx, pr.command, pr.ms)
 	if err != nil {
 		// The state machine meets the same fault, and knows how to deal with a damaged database.
 		p.log.Warn("proposing a command without knowing its cost", "error", err)
-		return nil
+		return verdict{instruction: joinEntry}
 	}
 	limit := p.costs.MemoryLimit
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
@@ -128,22 +140,23 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 	outweighsItsSize := cost.Work > sharedWork+sharedWorkPerByte*time.Duration(len(pr.encoded))
 	switch {
 	case !cost.Mandatory && limit > 0 && cost.Memory > limit:
-		return tooMuchMemory(cost.Memory, limit)
+		return refusal(tooMuchMemory(cost.Memory, limit))
 	case !cost.Mandatory && pr.divisible && !cost.FitsStep():
-		return &contract.CostError{Detail: "the write is too much work for one step"}
+		return refusal(&contract.CostError{Detail: "the write is too much work for one step"})
 	case reserves && pr.shared:
-		return peers.ErrSendAloneToWait
+		return verdict{instruction: sendAloneToWait}
 	case reserves:
-		return &needsReservation{bytes: min(cost.Memory, limit)}
+		return verdict{instruction: reserveFirst, bytes: min(cost.Memory, limit)}
 	case outweighsItsSize && pr.shared:
-		return peers.ErrSendAlone
+		return verdict{instruction: sendAlone}
 	case isLight(cost) && entry.Memory <= command.StepMemory:
-		return nil // it joins a full step too, or it would wait for one step of each busy owner
+		// It joins a full step too, or it would wait for one step of each busy owner.
+		return verdict{instruction: joinEntry}
 	case *entry != command.Cost{} && !together.FitsStep():
-		return errDeferred
+		return verdict{instruction: deferToNextEntry}
 	}
 	*entry = together
-	return nil
+	return verdict{instruction: joinEntry}
 }
 
 // isLight reports whether a whole entry of commands with this cost would be one step.
@@ -158,30 +171,42 @@ func tooMuchMemory(needed, limit int64) error {
 }
 
 // withdraw removes the proposals with a verdict from those in flight, and returns the rest.
-func (p *proposals) withdraw(verdicts map[*proposal]error) []*proposal {
+func (p *proposals) withdraw(verdicts map[*proposal]verdict) []*proposal {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// inFlight is empty if the disk hangs or the node stops, and the proposals have been failed meanwhile.
 	for _, pr := range slices.Backward(p.inFlight) {
-		switch err := verdicts[pr]; {
-		case errors.Is(err, errDeferred):
+		switch v := verdicts[pr]; v.instruction {
+		case joinEntry:
+			continue
+		case deferToNextEntry:
 			pr.state.Store(waiting)
 			p.queue.PushFront(pr.owner, pr)
-		case err != nil:
-			pr.err = err
-			p.finishLocked(pr)
+			continue
+		case reserveFirst:
+			pr.bytesToReserve = v.bytes
+		case sendAlone:
+			pr.err = peers.ErrSendAlone // the other node gets its instruction as an error code
+		case sendAloneToWait:
+			pr.err = peers.ErrSendAloneToWait
+		case refuse:
+			pr.err = v.err
 		}
+		p.finishLocked(pr)
 	}
 	if p.closed {
 		p.refuseQueued(contract.ErrShutdown)
 	}
-	p.inFlight = slices.DeleteFunc(slices.Clone(p.inFlight), func(pr *proposal) bool { return verdicts[pr] != nil })
+	p.inFlight = slices.DeleteFunc(slices.Clone(p.inFlight), func(pr *proposal) bool {
+		return verdicts[pr].instruction != joinEntry
+	})
 	return p.inFlight
 }
 
 // reserveAndEnqueue waits for the reservation and for room in the process, and then queues a copy of a proposal that
 // holds the reservation.
-func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal, bytes int64) (*proposal, error) {
+func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*proposal, error) {
+	bytes := first.bytesToReserve
 	exhausted := &contract.OverloadError{
 		Reason:     contract.MemoryLow,
 		RetryAfter: time.Second,
