@@ -1,4 +1,5 @@
 # The same gate as .ci/run on any other machine, followed by the packages. cluster/TESTING.md describes both.
+# For a tag, the workflow also drafts a release: see deploy/manual/reference/BUILDING.md.
 name: CI
 
 on:
@@ -53,6 +54,13 @@ jobs:
           key: gate-${{ hashFiles('go.sum', 'Makefile', 'httpapi/*/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
           restore-keys: gate-
 
+      # Debian's mirrors may have dropped the source of the image's glibc, which a release must offer.
+      - name: Install the current glibc for a release
+        if: github.ref_type == 'tag'
+        run: |
+          apt-get update -qq
+          apt-get install -y -qq --no-install-recommends libc6-dev
+
       - name: Lint and test
         run: bash .ci/run
 
@@ -76,6 +84,17 @@ jobs:
         with:
           name: wheel
           path: bin/wheel
+          if-no-files-found: error
+
+      - name: Pack the sources that a release must offer
+        if: github.ref_type == 'tag'
+        run: make source
+
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: github.ref_type == 'tag'
+        with:
+          name: source
+          path: bin/source
           if-no-files-found: error
 
   # The gate has no container engine, and the runner has one.
@@ -103,3 +122,27 @@ jobs:
       - name: Show the logs of the nodes
         if: failure()
         run: docker compose logs
+
+  # Only this job may write to the repository. So it checks nothing out, and runs no action and no program of the project.
+  release:
+    if: github.ref_type == 'tag'
+    needs: [gate, docker]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      actions: read # for the artifacts
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - name: Attach the packages, the wheel, the sources and their checksums to a draft release
+        run: |
+          for artifact in packages wheel source; do
+            gh run download "$GITHUB_RUN_ID" --name "$artifact" --dir assets
+          done
+          (cd assets && sha256sum -- *) >SHA256SUMS
+          manual=$GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/deploy/manual
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "snipdb $GITHUB_REF_NAME" \
+            --notes "The manual says how to [install]($manual/INSTALL.md) and [upgrade]($manual/UPGRADE.md)." \
+            assets/* SHA256SUMS
