@@ -46,6 +46,9 @@ type backend struct {
 	onView  func(ctx context.Context, c contract.Consistency) error
 	// onList sees the pages of documents that are read.
 	onList func(q snippet.ListQuery, page *snippet.ListPage)
+	// reads counts the reads of a page, of some documents by id, or of a run of snippets. With several shards, each of
+	// them may be an RPC.
+	reads atomic.Int64
 
 	log   sync.Mutex // one entry at a time; guards index
 	index uint64
@@ -197,6 +200,7 @@ type pinned struct {
 }
 
 func (p pinned) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error) {
+	p.b.reads.Add(1)
 	page, err := p.View.Documents(ctx, coll, q)
 	if p.b.onList != nil && err == nil {
 		p.b.onList(q, page)
@@ -204,7 +208,17 @@ func (p pinned) Documents(ctx context.Context, coll uint32, q snippet.ListQuery)
 	return page, err
 }
 
-func (pinned) Gather(context.Context, []string) error { return nil }
+func (p pinned) Snippets(ctx context.Context, coll uint32, d *snippet.Document, from, limit int, withVectors bool) (
+	[]snippet.Snippet, error,
+) {
+	p.b.reads.Add(1)
+	return p.View.Snippets(ctx, coll, d, from, limit, withVectors)
+}
+
+func (p pinned) Gather(context.Context, []string) error {
+	p.b.reads.Add(1)
+	return nil
+}
 
 func (p pinned) AppliedPosition() (index, term uint64) {
 	return p.Position().Index, p.Position().Term

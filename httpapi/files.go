@@ -97,8 +97,8 @@ func (c *call) file() (write.File, error) {
 	return f, err
 }
 
-// fileOwner returns the owner of an upload, or nil. Its errors must not name force_owner as their field. Clients would
-// conclude that the node is too old for that parameter, and repeat the upload without it.
+// fileOwner returns the owner of an upload, or nil. Its errors must not name force_owner as their field. Released
+// clients would conclude that the node is too old for that parameter, and repeat the upload without it.
 func (c *call) fileOwner() (*wire.Owner, error) {
 	owner, err := c.owner()
 	switch {

@@ -64,8 +64,8 @@ func (c *call) requestHash() []byte {
 	query.Del(wire.ParamTimeout) // these don't change what is written
 	query.Del(wire.ParamRedirect)
 	query.Del(wire.ParamWait)
-	// Clients omit force_owner for older nodes, so a retry may lack it. If the parameter affects an upload's result,
-	// upload.stepKey in package write adds it to the hash.
+	// Released clients omit force_owner for older nodes, so a retry may lack it. If the parameter affects an upload's
+	// result, upload.stepKey in package write adds it to the hash.
 	query.Del(wire.ParamForceOwner)
 	h := sha256.New()
 	for _, part := range []string{

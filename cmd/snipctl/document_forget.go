@@ -13,7 +13,6 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -31,7 +30,7 @@ If "doc delete" has deleted a fact already, this deletes the former versions tha
 	}
 	owner.addByID(cmd)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		result, err := fallback.Forget(ctx, cl, args[0], wire.ForgetInput{IDs: args[1:], Owner: owner.one()})
+		result, _, err := cl.Forget(ctx, args[0], wire.ForgetInput{IDs: args[1:], Owner: owner.one()})
 		if err != nil {
 			return err
 		}

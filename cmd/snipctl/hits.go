@@ -70,7 +70,7 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	source := sourceOf(hit)
 	text := readSnippet(hit.Content, source.Format, source.line(hit.Index))
 	words := foundWords(hit.Highlights)
-	rows := closeStyles(fill(p.location(hit, source, text.page), p.columns))
+	rows := closeStyles(fill(p.location(hit, source), p.columns))
 
 	if mark := p.former.mark(hit); mark != "" {
 		for _, row := range wrapStyled(headingStyle+mark+noStyle, p.columns-len(margin)) {
@@ -120,7 +120,7 @@ func (p hitPage) neighborRows(neighbors []wire.Neighbor, source hitSource) (rows
 
 // location returns the first line of a hit, in pieces that must not be broken. It begins with FILE:LINE, which
 // terminals and editors can open.
-func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string {
+func (p hitPage) location(hit *wire.Hit, source hitSource) []string {
 	location := []string{fileStyle + display.Clean(hit.ID) + noStyle}
 	var facts []string
 	switch line := source.line(hit.Index); {
@@ -130,8 +130,6 @@ func (p hitPage) location(hit *wire.Hit, source hitSource, page string) []string
 		location = append(location, ", ", lineStyle+"slide "+strconv.Itoa(hit.Slide)+noStyle)
 	case hit.Page > 0:
 		location = append(location, ", ", lineStyle+"page "+strconv.Itoa(hit.Page)+noStyle)
-	case page != "": // an older node doesn't send hit.Page, so the page comes from the heading
-		location = append(location, ", ", lineStyle+"page "+page+noStyle)
 	case hit.Index > 0:
 		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")
 	}

@@ -58,7 +58,7 @@ ops/backup.md:71  relevance 0.80
   a │ b
   2*3 │ c`},
 		"PDF": {
-			wire.Hit{ID: "spec.pdf", Index: 9, Title: "The spec", Content: "# Page 14\n\n# of `units`",
+			wire.Hit{ID: "spec.pdf", Index: 9, Page: 14, Title: "The spec", Content: "# Page 14\n\n# of `units`",
 				Highlights: found("units")},
 			`{"format":"pdf"}`, "\nspec.pdf, page 14  relevance 0.80\n  The spec\n  # of `[units]`"},
 		"a PDF whose upload has replaced its format": {

@@ -83,7 +83,6 @@ With --read-owner, the agent also finds the memories of others, and can't change
 		if err != nil {
 			return err
 		}
-		options.Token = a.clientOptions().Token
 		options.Zone = usersZone(time.Now(), os.Getenv("TZ"))
 		return mcpserver.ServeStdio(cmd.Context(), cl, options, a.stdin, a.stdout)
 	}

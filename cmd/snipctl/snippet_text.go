@@ -14,7 +14,6 @@ import (
 
 // snippetText is a snippet without its Markdown.
 type snippetText struct {
-	page     string   // of a PDF file
 	headings []string // the outermost first
 	lines    []textLine
 }
@@ -30,7 +29,7 @@ const wrappedLength = 60
 
 var (
 	headingLine    = regexp.MustCompile(`^#{1,6} +(\S.*)`)
-	pageHeading    = regexp.MustCompile(`^Page (\d+)$`)
+	pageHeading    = regexp.MustCompile(`^Page \d+$`)
 	fenceLine      = regexp.MustCompile("^\\s*(`{3,}|~{3,})[^`]*$")
 	listMarker     = regexp.MustCompile(`^([-*+]|\d{1,9}[.)]) `)
 	tableDelimiter = regexp.MustCompile(`^\|( *:?-+:? *\|)+$`)
@@ -51,9 +50,8 @@ func readSnippet(content, format string, line int) (s snippetText) {
 	bodyFollows := len(lines) > 2 && lines[1] == ""
 	if m := headingLine.FindStringSubmatch(lines[0]); m != nil && bodyFollows {
 		lines = lines[2:]
-		switch page := pageHeading.FindStringSubmatch(m[1]); {
-		case page != nil && format == "pdf":
-			s.page = page[1]
+		switch {
+		case format == "pdf" && pageHeading.MatchString(m[1]): // the hit's location shows the page
 		case plain:
 			s.headings = strings.Split(m[1], " > ")
 		default:

@@ -40,6 +40,8 @@ type sharedCase struct {
 
 type callArgs struct {
 	ID, Content, Text, Increment string
+	Name                         string
+	Owner                        []string // the type and the id
 	Vector                       []float32
 	Vectors                      bool
 	Limit                        *int
@@ -145,7 +147,7 @@ func checkRaised(t *testing.T, want map[string]string, err error) {
 	if !errors.As(err, &e) {
 		t.Fatalf("the error is %v", err)
 	}
-	got := map[string]string{"code": string(e.Problem.Code), "outcome": e.Problem.Outcome}
+	got := map[string]string{"code": string(e.Problem.Code), "outcome": e.Problem.Outcome, "detail": e.Problem.Detail}
 	if _, id, ok := strings.Cut(e.Problem.Detail, `(document "`); ok {
 		got["id"] = strings.TrimSuffix(id, `")`)
 	}
@@ -169,6 +171,11 @@ func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 		return first(cl.PutDocument(ctx, "notes", a.ID, in))
 	case "put_many":
 		return nil, putMany(ctx, cl, a)
+	case "put_file":
+		owner := OwnedBy(&wire.Owner{Type: a.Owner[0], ID: a.Owner[1]})
+		return first(cl.ImportFile(ctx, "notes", File{Name: a.Name, Data: []byte(a.Content)}, owner))
+	case "remember":
+		return first(cl.Remember(ctx, "notes", wire.RememberInput{Text: a.Text}))
 	case "get":
 		if !a.Vectors {
 			return first(cl.GetDocument(ctx, "notes", a.ID))

@@ -1,7 +1,6 @@
 package facts
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -82,8 +81,7 @@ func (m *memory) page(ctx context.Context, q Query) (docs []document, cursor str
 		return nil, "", err
 	}
 	for _, item := range page.Items {
-		saved := cmp.Or(item.SavedAt, &item.UpdatedAt)
-		docs = append(docs, document{Document: item, link: linkIn(item.Metadata), saved: *saved})
+		docs = append(docs, document{Document: item, link: linkIn(item.Metadata), saved: *item.SavedAt})
 	}
 	for i := range docs { // only now, because inspect may make the store list other documents
 		if docs[i].link != "" {

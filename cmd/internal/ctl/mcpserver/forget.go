@@ -7,7 +7,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -32,7 +31,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	if err != nil {
 		return nil, err
 	}
-	r, err := fallback.Forget(ctx, c.client, m.collection, wire.ForgetInput{IDs: idList(in.IDs), Owner: owner})
+	r, _, err := c.client.Forget(ctx, m.collection, wire.ForgetInput{IDs: idList(in.IDs), Owner: owner})
 	if err != nil {
 		return nil, explainWriteError(err)
 	}

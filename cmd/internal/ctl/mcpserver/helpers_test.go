@@ -52,8 +52,8 @@ func (m memoryTest) addShard() {
 }
 
 // subtest runs a test with a collection of the same name.
-func (m memoryTest) subtest(name, base string, test func(memoryTest)) {
-	m.t.Run(name, func(t *testing.T) { test(memoryTest{t: t, node: m.node, base: base, collection: name}) })
+func (m memoryTest) subtest(name string, test func(memoryTest)) {
+	m.t.Run(name, func(t *testing.T) { test(memoryTest{t: t, node: m.node, base: m.node, collection: name}) })
 }
 
 // withAgentsToken returns the test with a new token, with which agent/ID may write.
@@ -95,7 +95,7 @@ func readOnly(o *mcpserver.Options) { o.ReadOnly = true }
 
 // agent starts a server for the collection, and connects to it through a pipe.
 func (m memoryTest) agent(options ...option) *agent {
-	o := mcpserver.Options{Collection: m.collection, Token: m.token}
+	o := mcpserver.Options{Collection: m.collection}
 	for _, set := range options {
 		set(&o)
 	}

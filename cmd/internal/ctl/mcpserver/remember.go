@@ -10,7 +10,6 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/fallback"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -77,7 +76,7 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 			"to have them, the user must choose another --collection", m.ids))
 	}
 
-	result, warning, err := fallback.Remember(ctx, c.client, m.collection, c.token, request)
+	result, meta, err := c.client.Remember(ctx, m.collection, request, client.WaitEmbedded())
 	if len(m.readOwners) > 0 && lacksReplaced(err) {
 		return nil, fmt.Errorf("nothing was stored, because replaces may only name your own memories; %s",
 			readOnlyAdvice)
@@ -89,7 +88,7 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 		return nil, explainWriteError(err)
 	}
 	out := m.remembered(result)
-	out.note(forUser(warning))
+	out.note(forUser(meta.Warning))
 	out.note(remarks.Note)
 	if len(out.Similar) > 0 {
 		out.note("if this text makes one of the similar memories untrue, call remember again with the same arguments " +

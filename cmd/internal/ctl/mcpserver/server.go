@@ -40,7 +40,6 @@ type Options struct {
 	ReadOwners []wire.Owner // with Owner: further owners, whose memories are only read
 	ReadOnly   bool         // offer only the tools that read
 	Version    string       // the program's version, which is reported to clients
-	Token      string       // the client's token, for ServeStdio; used to derive the ids of new memories
 	// Zone is the user's time zone, or nil if it is unknown. ServeHTTP ignores it, because it serves many users.
 	Zone *time.Location
 }
@@ -48,7 +47,7 @@ type Options struct {
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners, zone: o.Zone}
-	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl, token: o.Token} }
+	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl} }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
 	if ctx.Err() != nil || errors.Is(err, io.EOF) {
@@ -67,8 +66,7 @@ func (unclosed) Close() error { return nil }
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
 	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners}
 	m.callerOf = func(r *mcp.CallToolRequest) caller {
-		token := bearerToken(r.GetExtra().Header)
-		return caller{client: cl.WithToken(token), token: token}
+		return caller{client: cl.WithToken(bearerToken(r.GetExtra().Header))}
 	}
 	server := m.server(o)
 	tools := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{

@@ -12,7 +12,7 @@ func TestFurtherOwnersAreOnlyRead(t *testing.T) {
 	all := newMemoryTest(t)
 	readsTeam := func(o *mcpserver.Options) { o.ReadOwners = []wire.Owner{{Type: "agent", ID: "team"}} }
 	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
-		all.subtest(ids, all.node, func(m memoryTest) {
+		all.subtest(ids, func(m memoryTest) {
 			m.create(toolInput{"ids": ids})
 			team := m.agent(ownedBy("team"))
 			team.stores(toolInput{"id": "plan", "text": "The shared plan."})

@@ -44,10 +44,10 @@ type memories struct {
 	callerOf func(*mcp.CallToolRequest) caller
 }
 
-// caller is the sender of a tool call: its token, and a client that uses it.
+// caller is the sender of a tool call.
 type caller struct {
+	// client uses the sender's token.
 	client *client.Client
-	token  string
 	// restrictions names the call's unknown arguments that may have been meant to restrict what it destroys.
 	restrictions []string
 	// ignored has all of the call's unknown arguments.

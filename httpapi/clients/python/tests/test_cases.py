@@ -178,6 +178,8 @@ def arguments(call: str, args: dict[str, Any]) -> tuple[list[Any], dict[str, Any
     if call == "put_many":
         text = "x" * args["bytes"]
         return [[{"id": f"n{i + 1}", "text": text} for i in range(args["count"])]], {}
+    if call == "put_file":
+        return [args.pop("content").encode()], args
     if call == "update":
         name = args["increment"]
         return [args["id"], lambda doc: {"metadata": {name: doc.metadata[name] + 1}}], {}

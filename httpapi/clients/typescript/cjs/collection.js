@@ -234,19 +234,8 @@ class Collection {
         if (!hasIDs)
             return await this.#delete((0, conditions_js_1.queryOf)(conditions, this.#scope.owner), call);
         let deleted = 0;
-        for (const query of (0, scope_js_1.inURLs)((0, values_js_1.idsOf)(ids))) {
-            try {
-                deleted += await this.#delete(this.#scope.withOwner(query), call);
-            }
-            catch (error) {
-                if (!(0, scope_js_1.refusesOwner)(error))
-                    throw error;
-                const some = query.getAll("id");
-                const own = await this.#scope.getMany(some, { consistency: "linearizable", texts: false, ...call });
-                for (const rest of (0, scope_js_1.inURLs)(own.map(({ id }) => id)))
-                    deleted += await this.#delete(rest, call);
-            }
-        }
+        for (const query of (0, scope_js_1.inURLs)((0, values_js_1.idsOf)(ids)))
+            deleted += await this.#delete(this.#scope.withOwner(query), call);
         return deleted;
     }
     #delete(query, options) {
@@ -327,8 +316,7 @@ class Collection {
     async #patch(id, change, { wait, ...call }) {
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, call);
         const request = { path: `/docs/${(0, scope_js_1.inPath)(id)}`, body: (0, documents_js_1.toJSON)(change), wait: wait === "embedded", ...call };
-        const check = call.revision ? undefined : id;
-        const { stored, reply } = await this.#scope.store({ method: "PATCH", ...request }, check);
+        const { stored, reply } = await this.#scope.store({ method: "PATCH", ...request });
         if (wait)
             stored.embedded = await vectorWait.after(reply, [{ owner: stored.owner, ids: [id] }]);
         return stored;

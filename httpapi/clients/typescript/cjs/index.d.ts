@@ -602,9 +602,8 @@ export interface FileOptions extends PutOptions {
   /** Every document gets this owner, whatever the file says. The default is the collection's owner. */
   owner?: OwnerInput;
   /**
-   * By default, `owner` overrides the owners named in the file, and there is a warning if the node is too old to do
-   * that. `true` turns the warning into an error. `false` lets the file name its documents' owners, as `ownerField`
-   * does.
+   * By default, `owner` overrides the owners named in the file. `false` lets the file name its documents' owners, as
+   * `ownerField` does.
    */
   forceOwner?: boolean;
   /** Metadata for every document. It overrides fields with the same names in the file. */

@@ -29,7 +29,7 @@ async function storeTexts(scope, { wait, ...request }, id, bytes) {
     const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
     try {
         const whole = { ...request, shared, wait: wait === "embedded", timeout: sizeFactor(bytes) * timeout };
-        const { stored, reply } = await scope.store(whole, method === "POST" ? id : undefined);
+        const { stored, reply } = await scope.store(whole);
         if (wait)
             stored.embedded = await vectorWait.after(reply, [{ owner: stored.owner, ids: [id] }]);
         return stored;

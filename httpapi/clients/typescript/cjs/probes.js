@@ -73,8 +73,6 @@ class Probes {
                 redirect: "manual",
             });
             await response.arrayBuffer();
-            if (response.status === 400 && consistency)
-                return await this.#measure(node, "");
             return response.status >= 500 ? nodes_js_1.failing : took();
         }
         catch {

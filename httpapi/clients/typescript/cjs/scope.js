@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.missing = exports.refusesOwner = exports.collectionPath = exports.Scope = void 0;
+exports.missing = exports.collectionPath = exports.Scope = void 0;
 exports.warnOfVectors = warnOfVectors;
 exports.inPath = inPath;
 exports.inURLs = inURLs;
@@ -31,11 +31,11 @@ class Scope {
     until(deadline) {
         return new Scope({ ...this, deadline });
     }
-    async store(request, check) {
+    async store(request) {
         const { method, body } = request;
         const write = { ...request, write: true };
         const isPut = method === "PUT" && typeof body === "object";
-        const reply = await (isPut ? this.sendPuts(write, [body]) : this.byID(write, check));
+        const reply = await (isPut ? this.sendPuts(write, [body]) : this.byID(write));
         warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
         return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };
     }
@@ -84,18 +84,8 @@ class Scope {
             onMissingShards?.(body.missing_shards);
         return { documents: body.items.map(documents_js_1.documentOf), nextCursor: body.next_cursor };
     }
-    async byID(request, check) {
-        const shared = request.shared ?? (request.write ? { key: (0, ids_js_1.newID)(), mayBeApplied: false } : undefined);
-        try {
-            return await this.call({ ...request, shared, query: this.withOwner(request.query) });
-        }
-        catch (error) {
-            if (!(0, exports.refusesOwner)(error))
-                throw error;
-        }
-        if (check && !(await this.get(check, { timeout: request.timeout, signal: request.signal })))
-            throw (0, exports.missing)(check);
-        return await this.call({ ...request, shared });
+    byID(request) {
+        return this.call({ ...request, query: this.withOwner(request.query) });
     }
     withOwner(query) {
         return new URLSearchParams([...(query ?? []), ...(0, conditions_js_1.queryOf)({}, this.owner)]);
@@ -142,8 +132,6 @@ function warnOfVectors(reembedded, otherModel) {
 }
 const collectionPath = (name) => `/v1/collections/${inPath(name)}`;
 exports.collectionPath = collectionPath;
-const refusesOwner = (error) => error instanceof errors_js_1.SnipdbError && error.code === "invalid_parameter" && /^owner_(type|id)$/.test(error.field ?? "");
-exports.refusesOwner = refusesOwner;
 const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
 exports.missing = missing;
 function inPath(name) {

@@ -81,11 +81,8 @@ class Transport {
             const began = left();
             const maxWait = attempts === 0 ? (request.maxWait ?? 0) : 0;
             const mayLeave = leaves < maxLeaves;
-            let reply = await this.#attempt(node, request, inBody ?? init, left(), mayLeave, maxWait);
+            const reply = await this.#attempt(node, request, inBody ?? init, left(), mayLeave, maxWait);
             deadline += Math.min(began - left(), maxWait);
-            if (inBody && noRoute.includes(problemOf(reply)?.code ?? "") && !signal?.aborted) {
-                reply = await this.#attempt(node, request, init, left(), mayLeave);
-            }
             attempts++;
             if (reply.abandoned)
                 leaves++;
@@ -243,7 +240,6 @@ class Transport {
 }
 exports.Transport = Transport;
 const maxQueryChars = 7000;
-const noRoute = ["route_not_found", "method_not_allowed"];
 const bodyForms = new Map([
     ["GET docs", "list"], ["GET count", "count"], ["DELETE docs", "delete"], ["PATCH docs", "patch"],
 ]);
@@ -279,12 +275,21 @@ function failure({ write }, node, reply, attempts, mayBeApplied) {
     const refused = code && !field && stored && !noProof.includes(code);
     const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
     let detail = problem?.detail ?? reply.refusal ?? `${node.url} answered with status ${status}, and not as snipdb does`;
+    if (isUnknownToNode(code, detail))
+        detail += "; if the node runs an older release than this client, upgrade the node";
     if (lost)
         detail = `${node.url} did not answer${reply.late ? " in time" : `: ${reason(lost)}`}`;
     if (tlsRefused(lost)) {
         detail = `no TLS connection to ${node.url}: ${reason(lost)}. Check the address and NODE_EXTRA_CA_CERTS`;
     }
     return (0, errors_js_1.errorOf)(problem ?? {}, detail, { status, outcome, field, operation, requestID, attempts, cause: lost });
+}
+function isUnknownToNode(code, detail) {
+    if (code === "invalid_parameter")
+        return detail.startsWith("this route has no parameter");
+    if (code === "invalid_json")
+        return detail.includes('" is unknown');
+    return code === "route_not_found" || code === "method_not_allowed";
 }
 const reason = (error) => error?.cause?.message || error?.cause?.code || error?.message || String(error);
 const wasRefused = (error) => /REFUSED|NOTFOUND|EAI_AGAIN|CONNECT_TIMEOUT/.test(error?.cause?.code) || tlsRefused(error);

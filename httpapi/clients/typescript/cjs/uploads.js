@@ -6,12 +6,9 @@ const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const folder_js_1 = require("./folder.js");
-const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const waiting_js_1 = require("./waiting.js");
 const maxResultIDs = 1000;
-const oldNodeWarning = "the node is too old to keep an upload to its owner, so a file that names another owner is stored under that one. " +
-    "Upgrade the cluster; to refuse such uploads until then, pass forceOwner: true";
 async function putFile(scope, file, options) {
     const { idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait } = options;
     if (typeof file !== "object")
@@ -117,12 +114,12 @@ function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) 
         query.set("expires_at", (0, values_js_1.jsonOf)(expiresAt, "expiresAt"));
     return query;
 }
-async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
+async function send(scope, file, query, { wait, timeout, signal }) {
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
         type: "application/octet-stream", slow: true, wait: Boolean(wait), timeout, signal,
     };
-    const reply = await writeToAnyRelease(scope, request, forceOwner);
+    const reply = await scope.settings.write(request);
     const { body } = reply;
     const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
     const result = { documents, snippets, ids, notes, stale, deleted };
@@ -130,27 +127,4 @@ async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
     const refused = failed ? new errors_js_1.PutManyError(failures.map(refusal), failed, documents + deleted > 0) : undefined;
     const byOwner = body.by_owner ?? [{ ids }];
     return { result, refused, replaced, byOwner, reply };
-}
-async function writeToAnyRelease(scope, request, mustForce) {
-    const query = new URLSearchParams(request.query);
-    const shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false };
-    for (;;) {
-        try {
-            return await scope.settings.write({ ...request, query, shared });
-        }
-        catch (error) {
-            if (!(error instanceof errors_js_1.SnipdbError))
-                throw error;
-            const { detail, field = "" } = error;
-            if (!detail.includes("has no parameter") || !query.has(field))
-                throw error;
-            const needsNewNode = mustForce || shared.mayBeApplied || query.has("metadata") || query.has("expires_at");
-            if (needsNewNode || !["force_owner", "all_ids"].includes(field)) {
-                throw (0, errors_js_1.amended)(error, { detail: `the node is too old for this upload; upgrade the cluster (${detail})` });
-            }
-            if (field === "force_owner")
-                scope.transport.warnOnce(oldNodeWarning);
-            query.delete(field);
-        }
-    }
 }
