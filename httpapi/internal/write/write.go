@@ -150,6 +150,9 @@ type Request struct {
 	ExistingCollection bool
 	// CountAsOne makes rate limits count a batch as one write, instead of one for each operation.
 	CountAsOne bool
+	// Charge, unless it is nil, is how many writes rate limits count for the next command. With it, the first of several
+	// commands can pay for all, so that no limit stops a request halfway.
+	Charge *int
 	// Wait records the written texts for AwaitVectors.
 	Wait bool
 }
@@ -199,5 +202,8 @@ func (w *Writer) Begin(ctx context.Context, r Request) *Operation {
 func (o *Operation) origin(operations int) contract.Write {
 	w := o.Client
 	w.Operations = operations
+	if o.Charge != nil && operations > 0 {
+		w.Operations = *o.Charge
+	}
 	return w
 }
