@@ -45,8 +45,11 @@ type factStore struct {
 	unreserved   int64
 	reservations []func()
 
-	commits int  // the number of calls of Write with commit set
+	keys    int  // how many batches have had an idempotency key
 	applied bool // a command has changed something
+	// prepaid is set if the last batch has only fetched an earlier request's refusal. Its charge then pays for the next
+	// batch, or a retry might never get past a rate limit.
+	prepaid bool
 }
 
 func (s *factStore) openView(ctx context.Context) error {
@@ -275,23 +278,31 @@ func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.Sear
 	return renderSearch(result.Found, result.Took), nil
 }
 
-func (s *factStore) Write(ctx context.Context, ops []wire.Operation, commit bool) (facts.Written, error) {
+func (s *factStore) Write(ctx context.Context, b facts.Batch) (facts.Written, error) {
 	s.closeView()
 	s.c.rows.Release() // the holder of a lock that this write needs may be waiting for this memory
+	if b.Role == facts.Commit {
+		defer s.close() // the attempt is over
+	}
 	o := s.c.write
 	o.Idempotency = nil
-	if commit {
-		defer s.close() // the attempt is over
-		// A refusal is stored under its idempotency key too, so each attempt needs its own key. A retry of the request
-		// goes through the same keys. It gets the stored refusals and then the result of the applied commit, whatever
-		// operations it sends.
+	if b.Role != facts.Early {
+		// A refusal is stored under its idempotency key too, so each probe and commit needs its own key. A retry of the
+		// request goes through the same keys. It gets the stored refusals and then the result of the applied commit,
+		// whatever operations it sends.
 		o.Idempotency = s.c.idempotency()
-		if o.Idempotency != nil && s.commits > 0 {
-			o.Idempotency.Key += fmt.Sprint(" ", s.commits)
+		if o.Idempotency != nil && s.keys > 0 {
+			o.Idempotency.Key += fmt.Sprint(" ", s.keys)
 		}
-		s.commits++
+		s.keys++
 	}
-	result, err := s.propose(ctx, ops)
+	if s.prepaid {
+		b.Charge = 0
+	}
+	o.Charge = &b.Charge
+	o.Replayed = false
+	result, err := s.propose(ctx, b.Operations)
+	s.prepaid = o.Replayed
 	if err != nil {
 		if contract.Outcome(err) == contract.OutcomeNotApplied {
 			// This command changed nothing. If no earlier command did, a failed read in the next attempt is still

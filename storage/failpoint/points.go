@@ -236,6 +236,8 @@ const (
 	LogFileBytes Name = "log.file_bytes"
 	// Snippets in a segment of the text index.
 	WordsSnippets Name = "words.segment_snippets"
+	// Operations in one batch of remember or forget, from 1 to 1,000.
+	FactOperations Name = "facts.batch_operations"
 	// How far the node's wall clock is ahead, in milliseconds.
 	ClockOffset Name = "clock.offset_ms"
 	// How much too fast the wall clock runs, in parts per million.
@@ -281,6 +283,7 @@ var points = map[Name]kind{
 	PurgeCompacted: plain, PurgeManifest: plain, PurgeSealed: plain, PurgeLogFile: plain,
 	CloseRaftBefore: plain, CloseRaftAfter: plain, CloseStoreBefore: plain, CloseStoreAfter: plain,
 	ExpireMaxRows: value, LogFileBytes: value, WordsSnippets: value, ClockOffset: value, ClockDrift: value,
+	FactOperations: value,
 }
 
 // Names returns all failpoints except values, in no particular order.

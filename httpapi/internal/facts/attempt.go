@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // An agent often corrects a memory in two calls. The first stores the new text, and its response lists similar
@@ -88,13 +87,12 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 	if err != nil {
 		return nil, err
 	}
-	links, err := r.link(ctx, v, replaced, out)
+	p, err := r.link(ctx, v, replaced, out)
 	if err != nil {
 		return nil, err
 	}
-	ops := append([]wire.Operation{put}, links...)
-	atomic := min(len(ops), snippet.MaxBatch)
-	result, err := r.m.store.Write(ctx, ops[:atomic], true)
+	p.main = slices.Insert(p.main, 0, put)
+	result, err := r.m.apply(ctx, p)
 	if errors.Is(err, errIDTaken) {
 		r.collisions[v.id] = true
 	}
@@ -109,7 +107,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 		out.Owner = result.Stored[0].Owner
 	}
 	out.Notes = r.notes
-	return out, r.m.writeOverflow(ctx, ops[atomic:])
+	return out, nil
 }
 
 // lookUp reads the memories that the arguments id and replaces name, and sets v's owner, expires, stored and namesake.

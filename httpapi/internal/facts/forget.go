@@ -37,12 +37,15 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	if err != nil {
 		return nil, err
 	}
-	written, err := m.commitDeletion(ctx, d.ops, owner, ids[0])
+	written, err := m.commitDeletion(ctx, d.plan, owner, ids[0])
 	if err != nil {
 		return nil, err
 	}
 	if written.Replayed {
-		d = replayedDeletion(written)
+		d, err = m.replayedDeletion(ctx, written)
+		if err != nil {
+			return nil, err
+		}
 	}
 	out := &wire.ForgetResult{Forgotten: []string{}}
 	var remarks notes
@@ -108,24 +111,16 @@ func (m *memory) deletedSuccessors(ctx context.Context, owner *wire.Owner, missi
 type deletion struct {
 	deleted []document
 	kept    []document // documents that are unlinked from the history instead of deleted
-	ops     []wire.Operation
+	plan    plan
 }
 
 // planDeletion plans to delete the named documents, the history of each named document that is current, and the history
 // of the already deleted facts in gone.
 func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d deletion, _ error) {
 	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
-	history, foreign, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
+	history, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
 	if err != nil {
 		return d, err
-	}
-	for _, doc := range foreign {
-		if findDocument(named, doc.ID, doc.Owner) != nil {
-			history = append(history, doc)
-			continue
-		}
-		d.kept = append(d.kept, doc)
-		d.ops = append(d.ops, unlink(&doc, nil))
 	}
 	alone := slices.DeleteFunc(slices.Clone(named), func(d document) bool {
 		return !d.former || findDocument(history, d.ID, d.Owner) != nil
@@ -134,42 +129,45 @@ func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d de
 	if err != nil {
 		return d, err
 	}
-	d.ops = append(d.ops, bypasses...)
-	// The oldest versions go first. If the write takes several batches and one fails, the rest can still be found.
-	d.deleted = slices.Concat(alone, current, history)
-	for _, doc := range slices.Backward(d.deleted) {
-		d.ops = append(d.ops, conditional(wire.OpDeleteDoc, &doc))
+	// The named documents are deleted by the commit, so that the result for a retry has them all.
+	d.deleted = slices.Clone(named)
+	for _, doc := range named {
+		d.plan.main = append(d.plan.main, conditional(wire.OpDeleteDoc, &doc))
 	}
+	for _, doc := range history {
+		switch {
+		case findDocument(named, doc.ID, doc.Owner) != nil:
+		case doc.isOwnVersion():
+			d.deleted = append(d.deleted, doc)
+			d.plan.history = append(d.plan.history, conditional(wire.OpDeleteDoc, &doc))
+		default:
+			d.kept = append(d.kept, doc)
+			d.plan.history = append(d.plan.history, unlink(&doc, nil))
+		}
+	}
+	// Deleting or unlinking a version cuts off its predecessors, so those go first.
+	slices.Reverse(d.plan.history)
+	d.plan.history = append(d.plan.history, bypasses...)
 	return d, nil
 }
 
-// commitDeletion applies the operations of a deletion. The committing batch begins with an operation on firstID, the
-// request's first id, even if no such document exists. That routes every retry to the shard that has stored the first
-// result (see replay.go).
-func (m *memory) commitDeletion(
-	ctx context.Context, ops []wire.Operation, owner *wire.Owner, firstID string,
-) (Written, error) {
-	var commit []wire.Operation
-	if i := slices.IndexFunc(ops, func(op wire.Operation) bool { return op.ID == firstID }); i >= 0 {
-		commit = append(commit, ops[i])
-		ops = slices.Delete(ops, i, i+1)
-	} else {
-		access, err := m.store.Access(ctx)
-		if err != nil {
-			return Written{}, err
-		}
-		if access.MayBeRetry {
-			commit = append(commit, wire.Operation{
-				Op: wire.OpDeleteDoc, ID: firstID, Owner: owner, MissingOK: true, IfRevision: noRevision,
-			})
-		}
+// commitDeletion applies the plan of a deletion. The commit begins with an operation on firstID, the request's first
+// id, even if no such document exists. That routes every retry to the shard that has stored the first result (see
+// replay.go).
+func (m *memory) commitDeletion(ctx context.Context, p plan, owner *wire.Owner, firstID string) (Written, error) {
+	if i := slices.IndexFunc(p.main, func(op wire.Operation) bool { return op.ID == firstID }); i >= 0 {
+		p.main[0], p.main[i] = p.main[i], p.main[0]
+		return m.apply(ctx, p)
 	}
-	overflow := max(len(commit)+len(ops)-snippet.MaxBatch, 0)
-	commit = append(commit, ops[overflow:]...)
-	if err := m.writeOverflow(ctx, ops[:overflow]); err != nil || len(commit) == 0 {
+	access, err := m.store.Access(ctx)
+	if err != nil {
 		return Written{}, err
 	}
-	return m.store.Write(ctx, commit, true)
+	if access.MayBeRetry {
+		noOp := wire.Operation{Op: wire.OpDeleteDoc, ID: firstID, Owner: owner, MissingOK: true, IfRevision: noRevision}
+		p.main = slices.Insert(p.main, 0, noOp)
+	}
+	return m.apply(ctx, p)
 }
 
 // bypass returns the operations that close the gaps which deleting the doomed former versions leaves in a history. If A

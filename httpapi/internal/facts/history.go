@@ -81,13 +81,12 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 	return found, nil
 }
 
-// formerVersions returns the documents that link to docs, directly or indirectly. own has the versions that remember
-// wrote, which are deleted and expire with their successors. foreign has the documents whose text another program has
-// written or changed. The search is breadth-first, so each version comes after its successor. It visits the
-// predecessors of a former version only if descend returns true for that version.
+// formerVersions returns the documents that link to docs, directly or indirectly. The search is breadth-first, so each
+// version comes after its successor. It visits the predecessors of a former version only if descend returns true for
+// that version.
 func (m *memory) formerVersions(
 	ctx context.Context, docs []document, descend func(*document) bool,
-) (own, foreign []document, err error) {
+) (versions []document, err error) {
 	visited := map[snippet.Key]bool{}
 	for _, doc := range docs {
 		visited[doc.key()] = true
@@ -95,7 +94,7 @@ func (m *memory) formerVersions(
 	for len(docs) > 0 {
 		older, err := m.predecessors(ctx, docs)
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		docs = nil
 		for _, doc := range older {
@@ -106,15 +105,15 @@ func (m *memory) formerVersions(
 			if doc.former && descend(&doc) { // a document that is current again has a separate history
 				docs = append(docs, doc)
 			}
-			if doc.former && doc.remembered {
-				own = append(own, doc)
-			} else {
-				foreign = append(foreign, doc)
-			}
+			versions = append(versions, doc)
 		}
 	}
-	return own, foreign, nil
+	return versions, nil
 }
+
+// isOwnVersion reports whether an inspected document is a former version that remember wrote, which is deleted and
+// expires with its successor. Any other document with a link has a text that another program has written or changed.
+func (d *document) isOwnVersion() bool { return d.former && d.remembered }
 
 // outlives reports whether the first expiry is later than the second. nil means never.
 func outlives(first, second *wire.Time) bool {
@@ -161,7 +160,7 @@ func inheritedFields(replaced []document, given fields) (inherited fields, dispu
 // link returns the operations that make the replaced memories former versions of v, and adds their ids to out.
 func (r *rememberCall) link(
 	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
-) ([]wire.Operation, error) {
+) (plan, error) {
 	var linked []document
 	var ops []wire.Operation
 	shortened := false
@@ -171,7 +170,7 @@ func (r *rememberCall) link(
 			case !r.keepsText(v):
 				copied, err := r.copyToHistory(ctx, v)
 				if err != nil {
-					return nil, err
+					return plan{}, err
 				}
 				ops = append(ops, copied...)
 				shortened = outlives(old.ExpiresAt, v.expires)
@@ -182,19 +181,19 @@ func (r *rememberCall) link(
 		}
 		current, err := r.m.currentID(ctx, &old)
 		if err != nil {
-			return nil, err
+			return plan{}, err
 		}
 		switch {
 		case current == old.ID, current == "":
 			if err := checkReplaceable(&old, &r.notes); err != nil {
-				return nil, err
+				return plan{}, err
 			}
 			linked = append(linked, old)
 		case current == v.id: // v has already replaced old
 		case slices.Contains(r.in.Replaces, current):
 			// The call also replaces old's current version, so old needs no new link.
 		default:
-			return nil, refuse(wire.CodeRevisionMismatch, "replaces",
+			return plan{}, refuse(wire.CodeRevisionMismatch, "replaces",
 				"nothing was stored, because %q has already been replaced by %q. "+
 					"Read that memory; if it is outdated too, pass its id in replaces", old.ID, current)
 		}
@@ -213,21 +212,25 @@ func (r *rememberCall) link(
 	}
 	older, err := r.expireHistory(ctx, v, linked)
 	if err != nil {
-		return nil, err
+		return plan{}, err
 	}
 	if shortened || len(older) > 0 {
 		r.notes.add("its former versions will expire with it")
 	}
 	relinked, err := r.relinkNotes(ctx, v, linked)
 	if err != nil {
-		return nil, err
+		return plan{}, err
 	}
 	unlinked, err := r.unlinkNotes(ctx, v, linked)
 	if err != nil {
-		return nil, err
+		return plan{}, err
 	}
 	extended, err := r.restoreHistory(ctx, v, linked)
-	return slices.Concat(ops, relinked, unlinked, older, extended), err
+	// Both searches have found the newest versions first, and a retry stops at a version that needs no change.
+	slices.Reverse(older)
+	slices.Reverse(extended)
+	// A note that is linked to v before v exists would be current, so relinked belongs to the commit.
+	return plan{main: slices.Concat(ops, relinked), history: slices.Concat(unlinked, older, extended)}, err
 }
 
 // copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
@@ -284,13 +287,13 @@ func (r *rememberCall) expireHistory(
 	// If a remembered version expires no later than v, so do its predecessors, and the search can stop there. A note
 	// doesn't limit the lifetime of its predecessors, so the search continues past a note.
 	mayHideLonger := func(doc *document) bool { return !doc.remembered || outlives(doc.ExpiresAt, v.expires) }
-	history, _, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
+	history, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
 	if err != nil {
 		return nil, err
 	}
 	var ops []wire.Operation
 	for i := range history {
-		if outlives(history[i].ExpiresAt, v.expires) {
+		if history[i].isOwnVersion() && outlives(history[i].ExpiresAt, v.expires) {
 			ops = append(ops, linkUntil(history[i].link, &history[i], v.expires))
 		}
 	}
@@ -327,17 +330,18 @@ func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []doc
 	// A note's successor lives as long as the current version. So no note links to a version that expires before all
 	// roots, and the search can stop at such a version.
 	mayHaveNotes := func(doc *document) bool { return hasNotes && !outlives(earliest, doc.ExpiresAt) }
-	own, foreign, err := r.m.formerVersions(ctx, roots, mayHaveNotes)
+	history, err := r.m.formerVersions(ctx, roots, mayHaveNotes)
 	if err != nil {
 		return nil, err
 	}
 	expiries := map[string]*wire.Time{}
-	for _, doc := range slices.Concat(roots, own, foreign) {
+	for _, doc := range slices.Concat(roots, history) {
 		expiries[doc.ID] = doc.ExpiresAt
 	}
 	var ops []wire.Operation
-	for _, doc := range foreign {
-		if doc.former && doc.link != v.id && outlives(v.expires, expiries[doc.link]) {
+	for _, doc := range history {
+		isNote := doc.former && !doc.remembered
+		if isNote && doc.link != v.id && outlives(v.expires, expiries[doc.link]) {
 			ops = append(ops, linkTo(v.id, &doc))
 		}
 	}
@@ -382,13 +386,16 @@ func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []
 	// wasn't shortened: that version's predecessors expire no later, so they weren't shortened either. Another program's
 	// document keeps its own expiry, which says nothing about its predecessors, so the walk continues there.
 	mayHideShortened := func(doc *document) bool { return !doc.remembered || outlives(ownExpiry(doc), doc.ExpiresAt) }
-	history, _, err := r.m.formerVersions(ctx, []document{*v.stored}, mayHideShortened)
+	history, err := r.m.formerVersions(ctx, []document{*v.stored}, mayHideShortened)
 	if err != nil {
 		return nil, err
 	}
 	expiries := map[string]*wire.Time{v.id: v.expires}
 	var ops []wire.Operation
 	for _, doc := range history {
+		if !doc.isOwnVersion() {
+			continue
+		}
 		expiry, ok := expiries[doc.link]
 		if !ok { // its successor is another program's document
 			expiry = v.expires

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // When a client retries a request that was already applied, the retry sees the request's own effects: the id is taken,
@@ -30,8 +31,8 @@ func (r *rememberCall) replayOr(ctx context.Context, v *version, refusal error) 
 	if v.id == "" {
 		v.id = r.newID(nil, access)
 	}
-	put := wire.Operation{Op: wire.OpPutDoc, ID: v.id, Doc: &wire.DocumentInput{Owner: v.owner}, IfRevision: noRevision}
-	written, err := r.m.store.Write(ctx, []wire.Operation{put}, true)
+	put := failing(wire.Operation{Op: wire.OpPutDoc, ID: v.id, Doc: &wire.DocumentInput{Owner: v.owner}})
+	written, err := r.m.store.Write(ctx, Batch{Operations: []wire.Operation{put}, Role: Probe, Charge: 1})
 	switch {
 	case err == nil:
 		return r.replayed(written), nil
@@ -50,15 +51,34 @@ func (r *rememberCall) replayed(written Written) *wire.RememberResult {
 	}
 }
 
-// replayedDeletion returns the deletion that an earlier request has committed.
-func replayedDeletion(written Written) (d deletion) {
+// replayedDeletion returns the deletion that an earlier request has committed, without its early batches.
+func (m *memory) replayedDeletion(ctx context.Context, written Written) (d deletion, _ error) {
 	for _, doc := range written.Deleted {
 		d.deleted = append(d.deleted, document{Document: doc})
 	}
+	// A patched document was unlinked, or only relinked by bypass. Its metadata tells which, but a stored result loses
+	// that if it is large, and in a purge. The document itself then tells, unless it has changed since.
+	lacksMetadata := func(doc wire.Document) bool { return len(rawFields(doc.Metadata)) == 0 }
+	var unclear []snippet.Key
 	for _, doc := range written.Stored {
-		if linkIn(doc.Metadata) == "" { // a document that still has a link was only relinked by bypass
+		if lacksMetadata(doc) && doc.ID != "" { // a purge also removes the ids of deleted documents
+			unclear = append(unclear, keyOf(doc.ID, doc.Owner))
+		}
+	}
+	if err := m.load(ctx, unclear...); err != nil {
+		return d, err
+	}
+	for _, doc := range slices.Backward(written.Stored) { // the first response has the newest versions first
+		if lacksMetadata(doc) {
+			stored := m.loaded[keyOf(doc.ID, doc.Owner)]
+			if stored == nil || stored.Revision != doc.Revision {
+				continue
+			}
+			doc = stored.Document
+		}
+		if linkIn(doc.Metadata) == "" {
 			d.kept = append(d.kept, document{Document: doc})
 		}
 	}
-	return d
+	return d, nil
 }

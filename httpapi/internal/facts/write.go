@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Models call tools in parallel, and several processes may serve one memory. So remember and forget use optimistic
@@ -55,17 +53,6 @@ func patch(doc *document, metadata fields) wire.Operation {
 	op := conditional(wire.OpPatchDoc, doc)
 	op.Patch = &wire.DocumentPatch{Metadata: metadata.optional()}
 	return op
-}
-
-// writeOverflow applies, in order, the operations that don't fit into a call's atomic batch. Only a very long history
-// has any.
-func (m *memory) writeOverflow(ctx context.Context, ops []wire.Operation) error {
-	for batch := range slices.Chunk(ops, snippet.MaxBatch) {
-		if _, err := m.store.Write(ctx, batch, false); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // WriteError converts the error of a write, whose API code is code, to the error that Store.Write must return. A failed
