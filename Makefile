@@ -37,7 +37,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
 # upgrade from it, and its golden files must not change.
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),e5c4b61)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),b1374b1)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.

@@ -11,7 +11,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-//test:upgrade
+//test:older
 func TestASearchGoesOnWithoutTheUsersTimeIfAShardRefusesIt(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Release(t, "e5c4b61") // the last release without the field now
