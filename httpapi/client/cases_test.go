@@ -46,6 +46,8 @@ type callArgs struct {
 	Vectors                      bool
 	Limit                        *int
 	Approximate, Exact           bool
+	IDs                          []string
+	Metadata                     json.RawMessage
 	Where                        json.RawMessage
 	Count, Bytes                 int
 }
@@ -161,7 +163,7 @@ func checkRaised(t *testing.T, want map[string]string, err error) {
 // makeCall translates a call of a case to the Go client.
 func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 	t.Helper()
-	ctx, filter := t.Context(), Filter{Match: string(a.Where)}
+	ctx, filter := t.Context(), Filter{Match: string(a.Where), IDs: a.IDs}
 	switch call {
 	case "put":
 		in := content(a.Content)
@@ -211,13 +213,13 @@ func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 			all, q.Cursor = append(all, page.Items...), page.NextCursor
 		}
 	case "delete":
-		for deleted := 0; ; {
-			done, err := first(cl.DeleteDocuments(ctx, "notes", filter))
-			if err != nil || !done.More {
-				return deleted + done.Deleted, err
-			}
-			deleted += done.Deleted
-		}
+		deleted, _, err := cl.DeleteMatching(ctx, "notes", filter)
+		return deleted, err
+	case "update_many":
+		updated, _, err := cl.PatchMatching(ctx, "notes", filter, wire.MetadataPatch{Metadata: a.Metadata})
+		return updated, err
+	case "forget":
+		return first(cl.Forget(ctx, "notes", wire.ForgetInput{IDs: a.IDs}))
 	case "count":
 		found, err := first(cl.CountDocuments(ctx, "notes", filter, ""))
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 func (c *Client) Remember(
 	ctx context.Context, coll string, in wire.RememberInput, opts ...WriteOption,
 ) (*wire.RememberResult, Meta, error) {
-	return write[wire.RememberResult](ctx, c, http.MethodPost, path("collections", coll, "remember"), in, opts)
+	return postDivisible[wire.RememberResult](ctx, c, path("collections", coll, "remember"), in, opts)
 }
 
 // Recall searches the current facts, or lists them if in.Text is empty. If the text matches a former version of a fact,
@@ -64,5 +64,5 @@ func (c *Client) Forget(
 	if isEmptyList(in.IDs) {
 		return &wire.ForgetResult{Forgotten: []string{}}, Meta{}, nil
 	}
-	return write[wire.ForgetResult](ctx, c, http.MethodPost, path("collections", coll, "forget"), in, opts)
+	return postDivisible[wire.ForgetResult](ctx, c, path("collections", coll, "forget"), in, opts)
 }

@@ -23,7 +23,7 @@ func (c *Client) PatchDocuments(
 func (c *Client) PatchMatching(
 	ctx context.Context, coll string, f Filter, in wire.MetadataPatch, opts ...WriteOption,
 ) (int, Meta, error) {
-	return repeatWhileMore(opts, func() (int, bool, Meta, error) {
+	return repeatWhileMore(http.MethodPatch, coll, opts, func() (int, bool, Meta, error) {
 		result, meta, err := c.PatchDocuments(ctx, coll, f, in, opts...)
 		if err != nil {
 			return 0, false, meta, err
@@ -35,7 +35,7 @@ func (c *Client) PatchMatching(
 // DeleteMatching repeats DeleteDocuments until no document matches. It returns the number of documents deleted so far,
 // even if it fails. It isn't atomic, and can be called again after a failure.
 func (c *Client) DeleteMatching(ctx context.Context, coll string, f Filter, opts ...WriteOption) (int, Meta, error) {
-	return repeatWhileMore(opts, func() (int, bool, Meta, error) {
+	return repeatWhileMore(http.MethodDelete, coll, opts, func() (int, bool, Meta, error) {
 		result, meta, err := c.DeleteDocuments(ctx, coll, f, opts...)
 		if err != nil {
 			return 0, false, meta, err
@@ -45,17 +45,20 @@ func (c *Client) DeleteMatching(ctx context.Context, coll string, f Filter, opts
 }
 
 // repeatWhileMore repeats a write by filter until no documents remain, and returns the total number that it affected.
-func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta, _ error)) (int, Meta, error) {
+func repeatWhileMore(
+	method, coll string, opts []WriteOption, write func() (n int, more bool, _ Meta, _ error),
+) (int, Meta, error) {
 	// If every round had the same idempotency key, the nodes would replay the first result forever.
 	if writeConfig(opts).key != "" {
 		return 0, Meta{}, errors.New("client: this call makes several writes, so it takes no idempotency key")
 	}
 	total := 0
-	for {
+	for round := 0; ; round++ {
 		n, more, meta, err := write()
 		if err != nil {
-			if failed, ok := errors.AsType[*Error](err); ok && total > 0 {
-				failed.Problem.Outcome = OutcomeUnknownToNode // "not_applied" would promise that nothing has changed
+			// An earlier round may have changed documents even if it counted none, because a retry may count too few.
+			if round > 0 {
+				err = afterChanges(method, coll, err)
 			}
 			return total, meta, fmt.Errorf("after %d documents: %w", total, err)
 		}
@@ -64,6 +67,17 @@ func repeatWhileMore(opts []WriteOption, write func() (n int, more bool, _ Meta,
 			return total, meta, nil
 		}
 	}
+}
+
+// afterChanges gives the error of a write by filter the outcome "unknown", because "not_applied" would promise that
+// nothing has changed.
+func afterChanges(method, coll string, err error) error {
+	failed, ok := errors.AsType[*Error](err)
+	if !ok { // such as ErrClosed, which has no outcome of its own
+		failed = &Error{Method: method, Path: path("collections", coll, "docs"), Cause: err}
+	}
+	failed.Problem.Outcome = OutcomeUnknownToNode
+	return failed
 }
 
 // CountDocuments counts the documents that match the filter. If groupBy names a metadata field, the result also has a

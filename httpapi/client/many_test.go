@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"sync/atomic"
@@ -33,5 +34,17 @@ func TestADeletionThatFailsHalfwaySaysSo(t *testing.T) {
 		if deleted != want || CodeOf(err) != wire.CodeForbidden || OutcomeUnknown(err) != (want > 0) {
 			t.Errorf("deleted %d of %d, outcome unknown: %t, error: %v", deleted, want, OutcomeUnknown(err), err)
 		}
+	}
+}
+
+func TestAnyFailureAfterTheFirstRoundIsUnknown(t *testing.T) {
+	errs := []error{nil, ErrClosed}
+	_, _, err := repeatWhileMore(http.MethodDelete, "c", nil, func() (int, bool, Meta, error) {
+		next := errs[0]
+		errs = errs[1:]
+		return 1, true, Meta{}, next
+	})
+	if !errors.Is(err, ErrClosed) || !OutcomeUnknown(err) {
+		t.Errorf("got %v, want ErrClosed with an unknown outcome", err)
 	}
 }

@@ -326,6 +326,9 @@ func (t *retryState) final(ctx context.Context, f *failure) *Error {
 	//
 	// Refusals that are not stored under the key prove nothing: write_conflict, and
 	// validation errors from before the state machine (unknown route, invalid field).
+	//
+	// Nor does the refusal of a divisible write. The earlier attempt may have applied its
+	// first commands, which are not stored under the key.
 	refused := false
 	switch e.Status {
 	case http.StatusNotFound, http.StatusConflict, http.StatusPreconditionFailed, http.StatusUnprocessableEntity:
@@ -335,7 +338,7 @@ func (t *retryState) final(ctx context.Context, f *failure) *Error {
 		refused = e.Problem.Code == wire.CodeQuotaExceeded && !f.partial
 	}
 	switch {
-	case t.maybe && !refused:
+	case t.maybe && (!refused || t.r.divisible):
 		e.Problem.Outcome = OutcomeUnknownToNode
 	case e.Problem.Outcome == "":
 		e.Problem.Outcome = OutcomeNotApplied

@@ -180,6 +180,8 @@ def arguments(call: str, args: dict[str, Any]) -> tuple[list[Any], dict[str, Any
         return [[{"id": f"n{i + 1}", "text": text} for i in range(args["count"])]], {}
     if call == "put_file":
         return [args.pop("content").encode()], args
+    if call == "delete" and "count" in args:
+        args["ids"] = [f"n{i + 1}" for i in range(args.pop("count"))]
     if call == "update":
         name = args["increment"]
         return [args["id"], lambda doc: {"metadata": {name: doc.metadata[name] + 1}}], {}

@@ -231,15 +231,10 @@ class Collection {
         if (hasIDs === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
-        if (!hasIDs)
-            return await this.#delete((0, conditions_js_1.queryOf)(conditions, this.#scope.owner), call);
-        let deleted = 0;
-        for (const query of (0, scope_js_1.inURLs)((0, values_js_1.idsOf)(ids)))
-            deleted += await this.#delete(this.#scope.withOwner(query), call);
-        return deleted;
-    }
-    #delete(query, options) {
-        return this.#repeat({ method: "DELETE", query, ...options }, "deleted");
+        const queries = hasIDs
+            ? [...(0, scope_js_1.inURLs)((0, values_js_1.idsOf)(ids))].map((query) => this.#scope.withOwner(query))
+            : [(0, conditions_js_1.queryOf)(conditions, this.#scope.owner)];
+        return await this.#repeat({ method: "DELETE", ...call }, queries, "deleted");
     }
     async updateMany(options, misplaced) {
         this.#check.refuseMisplaced("updateMany", misplaced);
@@ -249,21 +244,25 @@ class Collection {
             throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
         }
         const query = (0, conditions_js_1.queryOf)(conditions, this.#scope.owner);
-        return await this.#repeat({ method: "PATCH", query, body: (0, documents_js_1.toJSON)({ metadata }), ...call }, "updated");
+        return await this.#repeat({ method: "PATCH", body: (0, documents_js_1.toJSON)({ metadata }), ...call }, [query], "updated");
     }
-    async #repeat(request, counter) {
+    async #repeat(request, queries, counter) {
         let total = 0;
+        let responded = false;
         try {
-            for (let more = true; more;) {
-                const { body } = await this.#scope.call({ ...request, path: "/docs", write: true });
-                total += body[counter];
-                more = body.more;
+            for (const query of queries) {
+                for (let more = true; more;) {
+                    const { body } = await this.#scope.call({ ...request, path: "/docs", query, write: true, divisible: true });
+                    responded = true;
+                    total += body[counter];
+                    more = body.more;
+                }
             }
         }
         catch (error) {
-            if (total === 0 || !(error instanceof errors_js_1.SnipdbError))
+            if (!responded || !(error instanceof errors_js_1.SnipdbError))
                 throw error;
-            const detail = `${error.detail}; ${total} documents were ${counter} before that`;
+            const detail = total > 0 ? `${error.detail}; ${total} documents were ${counter} before that` : error.detail;
             throw (0, errors_js_1.amended)(error, { detail, outcome: "unknown" });
         }
         return total;
@@ -351,7 +350,7 @@ class Collection {
     async remember(text, options) {
         const { wait = "embedded", timeout, signal, ...others } = this.#accepted("remember", options);
         const body = { text, owner: this.#scope.owner, ...(0, facts_js_1.rememberBody)(others) };
-        const request = { path: "/remember", body, wait: Boolean(wait), timeout, signal };
+        const request = { path: "/remember", body, divisible: true, wait: Boolean(wait), timeout, signal };
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, request);
         const reply = await this.#scope.create({ method: "POST", ...request });
         await vectorWait.after(reply, [{ owner: reply.body.owner, ids: [reply.body.id] }]);
@@ -373,7 +372,8 @@ class Collection {
         const body = { owner: this.#scope.owner, ...(0, documents_js_1.toJSON)(unknown), ids: (0, values_js_1.idsOf)(ids) };
         if (body.ids.length === 0)
             return nothing;
-        const reply = await this.#scope.call({ method: "POST", path: "/forget", body, write: true, timeout, signal });
+        const request = { path: "/forget", body, write: true, divisible: true, timeout, signal };
+        const reply = await this.#scope.call({ method: "POST", ...request });
         return { ...nothing, ...(0, documents_js_1.fromJSON)(reply.body) };
     }
 }

@@ -35,19 +35,26 @@ class Settings {
         const send = () => this.#transport.call({ ...request, query, write: true });
         await this.prepare(guarded ? [] : ["forbidden"]).catch(errors_js_1.failBeforeWrite);
         const prepared = this.#prepared;
+        let inDoubt;
         try {
             return await send();
         }
         catch (error) {
             if (!(0, errors_js_1.hasCode)(error, "not_found") || !guarded || !this.#mayCreate)
                 throw error;
+            inDoubt = request.divisible && (error).outcome === "unknown";
         }
         if (this.#prepared === prepared)
             this.#prepared = undefined;
-        await this.prepare([]).catch(errors_js_1.failBeforeWrite);
-        if (request.shared)
-            request.shared.key = (0, ids_js_1.newID)();
-        return await send();
+        try {
+            await this.prepare([]).catch(errors_js_1.failBeforeWrite);
+            if (request.shared)
+                request.shared.key = (0, ids_js_1.newID)();
+            return await send();
+        }
+        catch (error) {
+            throw inDoubt ? (0, errors_js_1.afterChanges)(error) : error;
+        }
     }
     async create(options) {
         await this.put(this.#wanted, options);

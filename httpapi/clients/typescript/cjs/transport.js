@@ -267,12 +267,12 @@ function retryOf(code, status) {
 }
 const problemOf = ({ body }) => (typeof body?.code === "string" ? body : undefined);
 const noProof = ["idempotency_key_reused", "route_not_found", "write_conflict"];
-function failure({ write }, node, reply, attempts, mayBeApplied) {
+function failure({ write, divisible }, node, reply, attempts, mayBeApplied) {
     const { status, lost } = reply;
     const problem = problemOf(reply);
     const { code, field, operation, request_id: requestID } = problem ?? {};
     const stored = code === "quota_exceeded" || [404, 409, 412, 422].includes(status);
-    const refused = code && !field && stored && !noProof.includes(code);
+    const refused = code && !field && stored && !noProof.includes(code) && !divisible;
     const outcome = !write ? undefined : mayBeApplied && !refused ? "unknown" : "not_applied";
     let detail = problem?.detail ?? reply.refusal ?? `${node.url} answered with status ${status}, and not as snipdb does`;
     if (isUnknownToNode(code, detail))

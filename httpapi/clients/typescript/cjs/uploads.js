@@ -62,8 +62,9 @@ async function putFolder(scope, folder, options) {
             upload = await send(scope, data, query, { ...options, wait: undefined });
         }
         catch (error) {
+            const changed = stored.documents > 0 || errors.some(({ outcome }) => outcome === "unknown");
             if (!(0, folder_js_1.refusesFile)(error))
-                throw stored.documents > 0 ? (0, errors_js_1.afterChanges)(error) : error;
+                throw changed ? (0, errors_js_1.afterChanges)(error) : error;
             errors.push((0, errors_js_1.amended)(error, { id: name }));
             continue;
         }
@@ -117,7 +118,7 @@ function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) 
 async function send(scope, file, query, { wait, timeout, signal }) {
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
-        type: "application/octet-stream", slow: true, wait: Boolean(wait), timeout, signal,
+        type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), timeout, signal,
     };
     const reply = await scope.settings.write(request);
     const { body } = reply;

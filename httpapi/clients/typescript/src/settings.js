@@ -1,5 +1,5 @@
 import { fromJSON } from "./documents.js";
-import { SnipdbError, failBeforeWrite, hasCode } from "./errors.js";
+import { SnipdbError, afterChanges, failBeforeWrite, hasCode } from "./errors.js";
 import { newID } from "./ids.js";
 
 /**
@@ -73,15 +73,21 @@ export class Settings {
     const send = () => this.#transport.call({ ...request, query, write: true });
     await this.prepare(guarded ? [] : ["forbidden"]).catch(failBeforeWrite);
     const prepared = this.#prepared;
+    let inDoubt; // an attempt before the refusal may have applied a part of the write
     try {
       return await send();
     } catch (error) {
       if (!hasCode(error, "not_found") || !guarded || !this.#mayCreate) throw error;
+      inDoubt = request.divisible && /** @type {SnipdbError} */ (error).outcome === "unknown";
     }
     if (this.#prepared === prepared) this.#prepared = undefined; // unless a concurrent write is opening it
-    await this.prepare([]).catch(failBeforeWrite);
-    if (request.shared) request.shared.key = newID(); // the nodes have stored their refusal under the old key
-    return await send();
+    try {
+      await this.prepare([]).catch(failBeforeWrite);
+      if (request.shared) request.shared.key = newID(); // the nodes have stored their refusal under the old key
+      return await send();
+    } catch (error) {
+      throw inDoubt ? afterChanges(error) : error;
+    }
   }
 
   /** @param {CallOptions} [options] */

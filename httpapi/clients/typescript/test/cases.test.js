@@ -189,7 +189,9 @@ const make = {
     notes.update(id, ({ metadata }) => ({ metadata: { [increment]: metadata[increment] + 1 } })),
   list: (notes, options) => collect(notes.list(options)),
   changes: (notes, options) => collect(notes.changes(options)),
-  delete: (notes, options) => notes.delete(options),
+  update_many: (notes, options) => notes.updateMany(options),
+  delete: (notes, { count, ...options }) => notes.delete(count ? { ids: idsOf(count) } : options),
+  forget: (notes, { ids }) => notes.forget(ids),
   count: (notes, options) => notes.count(options),
 };
 

@@ -126,6 +126,8 @@ class Request:
             self.body = to_json(body)
         if write:  # with a key it is applied once, however often it is sent
             self.headers["Idempotency-Key"] = new_id()
+        self.divisible = False
+        """The server may divide the write into several commands."""
         self.in_doubt = False
         """An attempt may have been applied."""
         self.advances_session = write

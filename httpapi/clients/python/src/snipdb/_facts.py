@@ -179,6 +179,7 @@ class FactCalls(Scope):
         if metadata is not None:  # converted separately, because metadata, unlike a filter, may contain NaN or NA
             body["metadata"] = json_value(metadata, "metadata")
         request = Request("POST", f"{self._settings.path}/remember", query=given({"wait": wait}), body=body, write=True)
+        request.divisible = True
         vector_wait = VectorWait(self)
         reply = yield from self._settings.write(request)
         raw = json.loads(reply.body)
@@ -278,6 +279,7 @@ class FactCalls(Scope):
         raw: dict[str, Any] = {}
         if body["ids"]:
             request = Request("POST", f"{self._settings.path}/forget", body=body, write=True)
+            request.divisible = True
             raw = json.loads((yield from self._cluster.call(request)).body)
         return Forgotten(
             forgotten=raw.get("forgotten", []),

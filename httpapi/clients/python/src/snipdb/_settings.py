@@ -10,7 +10,7 @@ from typing import Any
 from ._calls import Reply, Request, Steps, quoted
 from ._cluster import Cluster
 from ._data import CollectionInfo, collection_info
-from ._errors import Error, before_write
+from ._errors import Error, after_changes, before_write
 
 MAX_OPEN_ATTEMPTS = 5  # each failure means that another program has just created or changed the collection
 NO_CREATION = {"create_collection": "false"}
@@ -66,7 +66,11 @@ class Settings:
         except Error as error:
             if error.code != "not_found" or not (guarded and self.may_create):
                 raise
-        yield from self.open({})
+        try:
+            yield from self.open({})
+        except Error as error:
+            after_changes(error, changed=request.divisible and request.in_doubt)
+            raise
         request.renew_key()
         return (yield from self._cluster.call(request))
 
