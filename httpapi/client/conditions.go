@@ -87,6 +87,8 @@ func writeMatching[T any](
 	if isEmptyList(f.IDs) {
 		return new(T), Meta{}, nil
 	}
-	r := &request{method: method, path: path("collections", coll, "docs"), query: f.values(), keyed: true, divisible: true}
+	r := &request{
+		method: method, path: path("collections", coll, "docs"), query: f.values(), keyed: true, divisible: true,
+	}
 	return send[T](ctx, c, r, in, opts)
 }

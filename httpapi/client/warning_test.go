@@ -32,17 +32,3 @@ func TestAWarningIsReportedOnce(t *testing.T) {
 		t.Errorf("OnWarning got %q", warned)
 	}
 }
-
-// warningClient returns a client whose requests go to handler, and a string that collects the client's warnings.
-func warningClient(t *testing.T, handler http.HandlerFunc) (*Client, *string) {
-	t.Helper()
-	node := httptest.NewServer(handler)
-	t.Cleanup(node.Close)
-	var warned string
-	cl, err := New([]string{node.URL}, Options{OnWarning: func(text string) { warned += text }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cl.Close() })
-	return cl, &warned
-}
