@@ -156,7 +156,7 @@ func TestALateAttemptSparesAHistoryThatWasStoredAgain(t *testing.T) {
 				left.Store(max(before, 1))
 				n.want(t, 200, nil, "POST", call.path, call.body, key...)
 				if got := n.permanentDocuments(t); got != longHistory {
-					t.Errorf("after a pause before command %d, %d of %d documents are as stored", before, got, longHistory)
+					t.Errorf("after a pause before command %d, only %d documents are as stored", before, got)
 				}
 				n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
 			}

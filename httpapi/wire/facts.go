@@ -23,6 +23,9 @@ type RememberInput struct {
 	// Days is the fact's lifetime in days; above 36,500 the fact never expires. If days is absent, the fact inherits
 	// the latest expiry of the replaced facts, or never expires if it replaces none.
 	Days float64 `json:"days,omitempty"`
+	// KeepPermanent protects the facts in replaces that have no expiry. If the new fact expires, they are then current
+	// again. By default, they expire with it.
+	KeepPermanent bool `json:"keep_permanent,omitempty"`
 	// ID is an id of your choice. An existing document with this id is overwritten. Its text is kept as a former
 	// version only if replaces has the id too.
 	ID string `json:"id,omitempty"`
@@ -39,6 +42,9 @@ type RememberResult struct {
 	ExpiresAt *Time  `json:"expires_at,omitempty"`
 	// Replaced has the ids from the request's replaces that are now former versions of this fact.
 	Replaced []string `json:"replaced,omitempty"`
+	// Returning has the ids of the permanent facts that will be current again when this fact expires. See the request's
+	// keep_permanent.
+	Returning []string `json:"returning,omitempty"`
 	// Inherited is the metadata that the fact has inherited from the replaced facts.
 	Inherited json.RawMessage `json:"inherited,omitempty"`
 	Lost      *LostParts      `json:"lost,omitempty"`
@@ -163,7 +169,7 @@ type Fact struct {
 // ForgetInput is the body of POST /v1/collections/{c}/forget.
 type ForgetInput struct {
 	// IDs has 1 to 1,000 ids. A current fact is deleted together with its former versions. The id of a former version
-	// deletes only that version.
+	// deletes only that version, unless keep_permanent has suspended it: then its own former versions are deleted too.
 	IDs []string `json:"ids"`
 	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner.
 	Owner *Owner `json:"owner,omitempty"`

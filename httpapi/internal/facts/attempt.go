@@ -45,6 +45,8 @@ type version struct {
 	keepsLifetime bool
 	// inheritsLifetime is set if stored was permanent, and now gets the expiry of the replaced memories.
 	inheritsLifetime bool
+	// returnsEarly is set if stored is a suspended fact, which is restored with its own lifetime.
+	returnsEarly bool
 	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
 	namesake *document
 }
@@ -73,12 +75,22 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 			return nil, err
 		}
 	}
+	// A fact that would have returned for good mustn't get the lifetime of the fact that it has waited for.
+	v.returnsEarly = v.stored != nil && v.stored.isSuspended() && (v.saidAgain || r.in.Days == 0)
+	if v.returnsEarly {
+		v.keepsLifetime = r.in.Days > 0 && outlives(v.stored.ExpiresAt, v.expires)
+		v.expires = v.stored.ExpiresAt
+	}
 	var overruled []string
 	v.fields, overruled = v.fields.merge(inherited)
 
 	out := &wire.RememberResult{ID: v.id, ExpiresAt: v.expires, Inherited: inherited.without(overruled...).optional()}
 	if err := r.describe(ctx, v, out); err != nil {
 		return nil, err
+	}
+	if r.in.KeepPermanent && r.inheritsLifetime(v) {
+		r.notes.add("it has inherited the lifetime of the replaced memory, and expires %s; "+
+			"if it is true for good, repeat this call with days 99999", shownExpiry(v.expires))
 	}
 	if len(disputed) > 0 {
 		r.notes.add("the replaced memories differ in the metadata %q, so that was not passed on", disputed)
@@ -217,8 +229,16 @@ func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bo
 	if known.ExpiresAt != nil || r.m.store.Now().Sub(known.CreatedAt.Time) > secondCallWindow {
 		return false, nil
 	}
-	older, err := r.m.predecessors(ctx, []document{*known})
+	older, err := r.m.predecessors(ctx, []document{*known}, nil)
 	return len(older) == 0, err
+}
+
+// inheritsLifetime reports whether v expires only because the replaced memories would have.
+func (r *rememberCall) inheritsLifetime(v *version) bool {
+	if r.in.Days > 0 || v.expires == nil || v.returnsEarly {
+		return false
+	}
+	return !v.saidAgain || v.stored.isOwnVersion() || v.inheritsLifetime
 }
 
 // describe sets the status in out, and adds notes that tell the caller how writing v changes the stored memory.
@@ -242,19 +262,23 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 	case !v.stored.former:
 		out.Status = statusKnown
 		r.notes.add("this text was already remembered, so it was not stored again")
-		if v.inheritsLifetime {
+		if v.inheritsLifetime && !r.in.KeepPermanent { // with that option, write adds a note for every inheritance
 			r.notes.add("it expires when the replaced memory would have; " +
 				"to keep it for good, send it again without replaces")
-		}
-		if v.keepsLifetime {
-			r.notes.add("it keeps its own, longer lifetime, and expires %s; to shorten that, "+
-				"send it again with its id, its tags and metadata, and days", shownExpiry(v.expires))
 		}
 	default:
 		out.Status = statusRestored
 		if own := ownExpiry(v.stored); own != nil && v.expires == nil {
 			r.notes.add("it was to expire %s, and is now kept for good", shownExpiry(own))
 		}
+	}
+	if v.keepsLifetime {
+		arguments := "its id, its tags and metadata, and days"
+		if r.in.KeepPermanent { // without replaces, the replaced memories would expire too
+			arguments = "its id, its tags and metadata, days, and the same replaces"
+		}
+		r.notes.add("it keeps its own, longer lifetime, and expires %s; to shorten that, send it again with %s",
+			shownExpiry(v.expires), arguments)
 	}
 	if r.in.Title != "" && r.in.Title != v.title {
 		r.notes.add("it keeps its title %q", v.title)

@@ -21,7 +21,7 @@ type document struct {
 	hash       string
 	remembered bool
 	former     bool
-	// needsSuccessor is set for a note that remember has replaced. See mark.go.
+	// needsSuccessor is set for a note that remember has replaced, and for a suspended fact. See mark.go.
 	needsSuccessor bool
 }
 

@@ -9,8 +9,8 @@ import (
 )
 
 // Forget deletes facts by id. A current fact is deleted together with its former versions. The id of a former version
-// deletes only that version. If an ordinary document deletion has already removed a fact, its id deletes the former
-// versions that were left behind.
+// deletes only that version, unless it is a suspended fact. If an ordinary document deletion has already removed a
+// fact, its id deletes the former versions that were left behind.
 func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResult, error) {
 	ids, err := distinctIDs("ids", in.IDs, snippet.MaxPage)
 	if err != nil {
@@ -117,13 +117,15 @@ type deletion struct {
 // planDeletion plans to delete the named documents, the history of each named document that is current, and the history
 // of the already deleted facts in gone.
 func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d deletion, _ error) {
-	current := slices.DeleteFunc(slices.Clone(named), func(d document) bool { return d.former })
+	// A suspended fact counts as current, because its history would otherwise outlive the temporary successor.
+	isPast := func(d document) bool { return d.former && !d.isSuspended() }
+	current := slices.DeleteFunc(slices.Clone(named), isPast)
 	history, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
 	if err != nil {
 		return d, err
 	}
 	alone := slices.DeleteFunc(slices.Clone(named), func(d document) bool {
-		return !d.former || findDocument(history, d.ID, d.Owner) != nil
+		return !isPast(d) || findDocument(history, d.ID, d.Owner) != nil
 	})
 	bypasses, err := m.bypass(ctx, alone)
 	if err != nil {
@@ -173,7 +175,7 @@ func (m *memory) commitDeletion(ctx context.Context, p plan, owner *wire.Owner, 
 // bypass returns the operations that close the gaps which deleting the doomed former versions leaves in a history. If A
 // links to B, B links to C, and B is deleted, then A is linked to C. Otherwise forgetting C later would miss A.
 func (m *memory) bypass(ctx context.Context, doomed []document) ([]wire.Operation, error) {
-	older, err := m.predecessors(ctx, doomed)
+	older, err := m.predecessors(ctx, doomed, nil)
 	if err != nil {
 		return nil, err
 	}

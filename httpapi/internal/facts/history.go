@@ -2,6 +2,7 @@ package facts
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -16,7 +17,8 @@ import (
 // "remembered" and "note"):
 //
 //   - All versions have the same owner.
-//   - No remembered version outlives its successor, so history expires with its memory.
+//   - No remembered version outlives its successor, so history expires with its memory. The exception is a suspended
+//     fact (suspend.go).
 //   - A note links to a version that lives as long as the current version, because the note becomes current again when
 //     its successor is gone.
 //   - The write that links A to B also removes B's own link, so concurrent calls can't form a cycle.
@@ -61,7 +63,8 @@ func (m *memory) currentID(ctx context.Context, doc *document) (string, error) {
 func linksTo(ids []string) []byte { return encode(fields{replacedByField: fields{"$in": ids}}) }
 
 // predecessors returns the documents that link to any of docs, even if an edit of their text has invalidated the link.
-func (m *memory) predecessors(ctx context.Context, docs []document) ([]document, error) {
+// They must also match filter, which may be nil.
+func (m *memory) predecessors(ctx context.Context, docs []document, filter json.RawMessage) ([]document, error) {
 	var found []document
 	for chunk := range slices.Chunk(docs, snippet.MaxPage) {
 		var keys []snippet.Key
@@ -69,7 +72,7 @@ func (m *memory) predecessors(ctx context.Context, docs []document) ([]document,
 			keys = append(keys, doc.key())
 		}
 		for _, group := range byOwner(keys) {
-			listed, err := m.list(ctx, Query{Owner: group.Owner, Filter: linksTo(group.IDs)})
+			listed, err := m.list(ctx, Query{Owner: group.Owner, Filter: allOf(linksTo(group.IDs), filter)})
 			if err != nil {
 				return nil, err
 			}
@@ -92,7 +95,7 @@ func (m *memory) formerVersions(
 		visited[doc.key()] = true
 	}
 	for len(docs) > 0 {
-		older, err := m.predecessors(ctx, docs)
+		older, err := m.predecessors(ctx, docs, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -157,75 +160,116 @@ func inheritedFields(replaced []document, given fields) (inherited fields, dispu
 	return inherited.without(disputed...), slices.Compact(disputed)
 }
 
-// link returns the operations that make the replaced memories former versions of v, and adds their ids to out.
-func (r *rememberCall) link(
+// replacement is what a call does to the memories in its replaces.
+type replacement struct {
+	// linked become ordinary former versions, and suspended become suspended facts.
+	linked, suspended []document
+	// copied is set if the call overwrites a memory that it also replaces.
+	copied bool
+}
+
+// sortOut decides what happens to each of the replaced memories, and adds their ids to out.
+func (r *rememberCall) sortOut(
 	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
-) (plan, error) {
-	var linked []document
-	var ops []wire.Operation
-	shortened := false
+) (rep replacement, _ error) {
 	for _, old := range replaced {
 		if old.ID == v.id {
-			switch {
-			case !r.keepsText(v):
-				copied, err := r.copyToHistory(ctx, v)
-				if err != nil {
-					return plan{}, err
-				}
-				ops = append(ops, copied...)
-				shortened = outlives(old.ExpiresAt, v.expires)
-			case !old.former: // a former version may name itself in replaces, to become current again
+			rep.copied = !r.keepsText(v)
+			if !rep.copied && !old.former { // a former version may name itself in replaces, to become current again
 				r.notes.add("a memory can't replace itself, so it stays current")
 			}
 			continue
 		}
 		current, err := r.m.currentID(ctx, &old)
 		if err != nil {
-			return plan{}, err
+			return rep, err
 		}
 		switch {
 		case current == old.ID, current == "":
 			if err := checkReplaceable(&old, &r.notes); err != nil {
-				return plan{}, err
+				return rep, err
 			}
-			linked = append(linked, old)
-		case current == v.id: // v has already replaced old
+			if !old.former && r.protects(v, &old) {
+				rep.suspended = append(rep.suspended, old)
+			} else {
+				rep.linked = append(rep.linked, old)
+			}
+		case current == v.id:
+			// v has already replaced old, but may get its lifetime only now.
+			if old.link == v.id && r.keepsText(v) && r.protects(v, &old) {
+				rep.suspended = append(rep.suspended, old)
+			}
 		case slices.Contains(r.in.Replaces, current):
 			// The call also replaces old's current version, so old needs no new link.
 		default:
-			return plan{}, refuse(wire.CodeRevisionMismatch, "replaces",
+			return rep, refuse(wire.CodeRevisionMismatch, "replaces",
 				"nothing was stored, because %q has already been replaced by %q. "+
 					"Read that memory; if it is outdated too, pass its id in replaces", old.ID, current)
 		}
 		out.Replaced = append(out.Replaced, old.ID)
 	}
-	for i := range linked {
-		op := linkTo(v.id, &linked[i])
-		if linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
-			op = linkUntil(v.id, &linked[i], v.expires)
+	return rep, nil
+}
+
+// link returns the operations that make the replaced memories former versions of v, and describes them in out.
+func (r *rememberCall) link(
+	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
+) (plan, error) {
+	rep, err := r.sortOut(ctx, v, replaced, out)
+	if err != nil {
+		return plan{}, err
+	}
+	var ops []wire.Operation
+	shortened := false
+	if rep.copied {
+		ops, shortened, err = r.copyToHistory(ctx, v, out)
+		if err != nil {
+			return plan{}, err
+		}
+	}
+	for _, old := range rep.linked {
+		op := linkTo(v.id, &old)
+		if old.remembered && outlives(old.ExpiresAt, v.expires) {
+			op = linkUntil(v.id, &old, v.expires)
 			shortened = true
 		}
-		if !linked[i].remembered && outlives(linked[i].ExpiresAt, v.expires) {
-			r.notes.add("remember didn't write %q, so that is current again when this memory expires", linked[i].ID)
+		if !old.remembered && outlives(old.ExpiresAt, v.expires) {
+			r.notes.add("remember didn't write %q, so that is current again when this memory expires", old.ID)
 		}
 		ops = append(ops, op)
 	}
-	older, err := r.expireHistory(ctx, v, linked)
+	for _, old := range rep.suspended {
+		ops = append(ops, suspend(v.id, &old))
+		out.Returning = append(out.Returning, old.ID)
+	}
+	waiting, err := r.waitingFor(ctx, v, rep.linked)
+	if err != nil {
+		return plan{}, err
+	}
+	waiting = slices.DeleteFunc(waiting, func(d document) bool { return withID(rep.suspended, d.ID) != nil })
+	ops = append(ops, r.resettle(v, waiting, out)...)
+	if len(out.Returning) > 0 {
+		r.notes.add("the memories in returning are permanent, so they are current again when this one expires; " +
+			"if one of them will never be true again, forget its id")
+	}
+
+	older, err := r.expireHistory(ctx, v, rep.linked, slices.Concat(rep.suspended, waiting))
 	if err != nil {
 		return plan{}, err
 	}
 	if shortened || len(older) > 0 {
 		r.notes.add("its former versions will expire with it")
 	}
-	relinked, err := r.relinkNotes(ctx, v, linked)
+	relinked, err := r.relinkNotes(ctx, v, rep.linked)
 	if err != nil {
 		return plan{}, err
 	}
-	unlinked, err := r.unlinkNotes(ctx, v, linked)
+	changed := slices.Concat(rep.linked, rep.suspended, waiting)
+	unlinked, err := r.unlinkNotes(ctx, v, changed)
 	if err != nil {
 		return plan{}, err
 	}
-	extended, err := r.restoreHistory(ctx, v, linked)
+	extended, err := r.restoreHistory(ctx, v, changed)
 	// Both searches have found the newest versions first, and a retry stops at a version that needs no change.
 	slices.Reverse(older)
 	slices.Reverse(extended)
@@ -234,19 +278,34 @@ func (r *rememberCall) link(
 }
 
 // copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
-// for a call that has the same id in id and in replaces.
-func (r *rememberCall) copyToHistory(ctx context.Context, v *version) ([]wire.Operation, error) {
+// for a call that has the same id in id and in replaces. shortened is set if the copy gets an earlier expiry.
+func (r *rememberCall) copyToHistory(
+	ctx context.Context, v *version, out *wire.RememberResult,
+) (ops []wire.Operation, shortened bool, _ error) {
 	old := v.stored
 	texts, err := r.m.texts(ctx, old, old.SnippetCount)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	id := uuid.NewString()
+	isCurrentOrReturning := !old.former || old.isSuspended()
+	suspended := isCurrentOrReturning && r.protects(v, old)
+	shortened = !suspended && outlives(old.ExpiresAt, v.expires)
 	expiry := old.ExpiresAt
-	if outlives(expiry, v.expires) {
+	if shortened {
 		expiry = v.expires
 	}
-	metadata, _ := markUntil(v.id, old, expiry).merge(userFields(old).without(originFields...))
-	id := uuid.NewString()
+	link := fields{replacedByField: v.id, replacedTextField: markUntil(v.id, old, expiry)}
+	var moved []wire.Operation
+	if suspended {
+		link[replacedTextField] = markSuspended(v.id, old)
+		out.Returning = append(out.Returning, id)
+		moved, err = r.moveNotes(ctx, old, id)
+		if err != nil {
+			return nil, false, err
+		}
+	}
+	metadata, _ := link.merge(userFields(old).without(originFields...))
 	r.notes.add("its previous text is kept as the former version %q", id)
 	put := wire.Operation{Op: wire.OpPutDoc, ID: id, Doc: &wire.DocumentInput{
 		Owner: old.Owner, Title: old.Title, Content: texts, Metadata: encode(metadata),
@@ -256,7 +315,7 @@ func (r *rememberCall) copyToHistory(ctx context.Context, v *version) ([]wire.Op
 	// time of the replacement, as for any other former version.
 	hash := encode(fields{hashField: old.hash}) // so that the copy is forgotten with its successor
 	mark := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
-	return []wire.Operation{put, mark}, nil
+	return append([]wire.Operation{put, mark}, moved...), shortened, nil
 }
 
 // checkReplaceable returns an error if old is a chat or a file (see isRecord). A long remembered text is about one
@@ -277,8 +336,9 @@ func checkReplaceable(old *document, remarks *notes) error {
 }
 
 // expireHistory returns the operations that keep the former versions of v and of the linked memories from outliving v.
+// It spares the suspended facts, and their own histories.
 func (r *rememberCall) expireHistory(
-	ctx context.Context, v *version, linked []document,
+	ctx context.Context, v *version, linked, suspended []document,
 ) ([]wire.Operation, error) {
 	onlySaidAgain := v.saidAgain && !v.stored.former && len(r.in.Replaces) == 0 // no lifetime gets shorter
 	if v.expires == nil || onlySaidAgain {
@@ -286,14 +346,17 @@ func (r *rememberCall) expireHistory(
 	}
 	// If a remembered version expires no later than v, so do its predecessors, and the search can stop there. A note
 	// doesn't limit the lifetime of its predecessors, so the search continues past a note.
-	mayHideLonger := func(doc *document) bool { return !doc.remembered || outlives(doc.ExpiresAt, v.expires) }
+	livesTooLong := func(doc *document) bool {
+		return outlives(doc.ExpiresAt, v.expires) && withID(suspended, doc.ID) == nil
+	}
+	mayHideLonger := func(doc *document) bool { return !doc.remembered || livesTooLong(doc) }
 	history, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
 	if err != nil {
 		return nil, err
 	}
 	var ops []wire.Operation
 	for i := range history {
-		if history[i].isOwnVersion() && outlives(history[i].ExpiresAt, v.expires) {
+		if history[i].isOwnVersion() && livesTooLong(&history[i]) {
 			ops = append(ops, linkUntil(history[i].link, &history[i], v.expires))
 		}
 	}
@@ -350,8 +413,9 @@ func (r *rememberCall) relinkNotes(ctx context.Context, v *version, linked []doc
 
 // unlinkNotes returns the operations that remove stale links to the id of a new memory. Suppose a memory replaces a
 // note and then expires, so that the note is current again. If the same text is remembered later, it gets the same id,
-// and the note's old link would hide the note again.
-func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
+// and the note's old link would hide the note again. The same holds for a fact that was suspended. The documents in
+// changed get other operations.
+func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, changed []document) ([]wire.Operation, error) {
 	if v.stored != nil {
 		return nil, nil
 	}
@@ -368,7 +432,7 @@ func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []doc
 	}
 	var ops []wire.Operation
 	for _, doc := range older {
-		if doc.needsSuccessor && !doc.former && doc.link == v.id && withID(linked, doc.ID) == nil {
+		if doc.needsSuccessor && !doc.former && doc.link == v.id && withID(changed, doc.ID) == nil {
 			ops = append(ops, unlink(&doc, nil))
 		}
 	}
@@ -378,7 +442,9 @@ func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, linked []doc
 // restoreHistory handles a former version v that becomes current again. Replacing v may have shortened the lifetimes of
 // v's own former versions. The returned operations restore those lifetimes, except that no version outlives its
 // successor.
-func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []document) ([]wire.Operation, error) {
+func (r *rememberCall) restoreHistory(
+	ctx context.Context, v *version, changed []document,
+) ([]wire.Operation, error) {
 	if v.stored == nil || !v.stored.former {
 		return nil, nil
 	}
@@ -404,9 +470,8 @@ func (r *rememberCall) restoreHistory(ctx context.Context, v *version, linked []
 			expiry = own
 		}
 		expiries[doc.ID] = expiry
-		// Skip the documents in linked, which the batch already changes. A second operation would fail its revision
-		// check.
-		if outlives(expiry, doc.ExpiresAt) && withID(linked, doc.ID) == nil {
+		// Skip the documents that the batch already changes. A second operation would fail its revision check.
+		if outlives(expiry, doc.ExpiresAt) && withID(changed, doc.ID) == nil {
 			ops = append(ops, linkUntil(doc.link, &doc, expiry))
 		}
 	}

@@ -48,7 +48,8 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	case replaced["by"] == doc.link:
 		doc.former = replaced["sha256"] == doc.hash
 		isNote := !doc.remembered && replaced[needsSuccessorField] == true
-		doc.needsSuccessor = doc.former && isNote && snippet.ValidateID("id", doc.link) == nil
+		isSuspended := doc.remembered && suspendedBy(metadata) == doc.link
+		doc.needsSuccessor = doc.former && (isNote || isSuspended) && snippet.ValidateID("id", doc.link) == nil
 	case hasHash: // an earlier release or another program has written the link, and not said which text it replaced
 		doc.former = doc.remembered
 	default:
@@ -57,8 +58,8 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	return nil
 }
 
-// releaseNotes marks each note in docs as current if its successor no longer exists. The documents with links must have
-// been inspected. It writes nothing.
+// releaseNotes marks each note and each suspended fact in docs as current if its successor no longer exists. The
+// documents with links must have been inspected. It writes nothing.
 func (m *memory) releaseNotes(ctx context.Context, docs []document) error {
 	var keys []snippet.Key
 	for _, doc := range docs {
@@ -108,12 +109,21 @@ func linkTo(successor string, doc *document) wire.Operation {
 	if !doc.remembered {
 		mark[needsSuccessorField] = true
 	}
+	return patchLink(doc, successor, mark)
+}
+
+// patchLink returns the operation that sets a document's link and mark. A patch merges objects, so it must remove the
+// sign of an earlier suspension explicitly.
+func patchLink(doc *document, successor string, mark fields) wire.Operation {
+	if suspendedBy(decodeFields(doc.Metadata)) != "" {
+		mark[suspendedByField] = nil
+	}
 	return patch(doc, fields{replacedByField: successor, replacedTextField: mark})
 }
 
 // linkUntil is like linkTo, but also sets the document's expiry. It records the original expiry in the metadata.
 func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operation {
-	op := patch(doc, markUntil(successor, doc, expiry))
+	op := patchLink(doc, successor, markUntil(successor, doc, expiry))
 	op.Patch.ExpiresAt.Never = true
 	if expiry != nil {
 		op.Patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
@@ -121,13 +131,10 @@ func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operatio
 	return op
 }
 
-// markUntil returns the metadata of a former version that gets this expiry.
+// markUntil returns the replacedTextField of a former version that gets this expiry.
 func markUntil(successor string, doc *document, expiry *wire.Time) fields {
 	return fields{
-		replacedByField: successor,
-		replacedTextField: fields{
-			"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
-		},
+		"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
 	}
 }
 

@@ -26,6 +26,9 @@ const (
 	// needsSuccessorField is a flag inside replacedTextField. It marks a note (see mark.go), which becomes current
 	// again when its successor is gone.
 	needsSuccessorField = "needs_successor"
+	// suspendedByField, inside replacedTextField, marks a suspended fact (see suspend.go). It has the successor's id,
+	// so that it loses its effect if a program that doesn't know the field changes the link.
+	suspendedByField = "suspended_by"
 )
 
 var (

@@ -45,10 +45,17 @@ func (r *rememberCall) replayOr(ctx context.Context, v *version, refusal error) 
 // replayed returns the result of a call that an earlier request has committed.
 func (r *rememberCall) replayed(written Written) *wire.RememberResult {
 	fact := written.Stored[0]
-	return &wire.RememberResult{
+	out := &wire.RememberResult{
 		ID: fact.ID, Owner: fact.Owner, Status: statusKnown, ExpiresAt: fact.ExpiresAt,
 		Replaced: slices.DeleteFunc(slices.Clone(r.in.Replaces), func(id string) bool { return id == fact.ID }),
 	}
+	for _, doc := range written.Stored[1:] {
+		isListed := slices.Contains(out.Returning, doc.ID) // the copy of an overwritten fact has two operations
+		if !isListed && doc.ID != "" && suspendedBy(decodeFields(doc.Metadata)) == fact.ID {
+			out.Returning = append(out.Returning, doc.ID)
+		}
+	}
+	return out
 }
 
 // replayedDeletion returns the deletion that an earlier request has committed, without its early batches.
