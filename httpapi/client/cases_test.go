@@ -50,6 +50,9 @@ type callArgs struct {
 	Metadata                     json.RawMessage
 	Where                        json.RawMessage
 	Count, Bytes                 int
+	Replaces                     []string
+	Days                         float64
+	KeepPermanent                bool `json:"keep_permanent"`
 }
 
 type sharedRequest struct {
@@ -177,7 +180,8 @@ func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 		owner := OwnedBy(&wire.Owner{Type: a.Owner[0], ID: a.Owner[1]})
 		return first(cl.ImportFile(ctx, "notes", File{Name: a.Name, Data: []byte(a.Content)}, owner))
 	case "remember":
-		return first(cl.Remember(ctx, "notes", wire.RememberInput{Text: a.Text}))
+		in := wire.RememberInput{Text: a.Text, Replaces: a.Replaces, Days: a.Days, KeepPermanent: a.KeepPermanent}
+		return first(cl.Remember(ctx, "notes", in))
 	case "get":
 		if !a.Vectors {
 			return first(cl.GetDocument(ctx, "notes", a.ID))

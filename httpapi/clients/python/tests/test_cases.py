@@ -144,7 +144,7 @@ def assert_includes(found: Any, want: Any) -> None:
     """Check those parts that a case names."""
     if isinstance(want, dict):
         for name, value in want.items():
-            assert_includes(found[name], value)
+            assert_includes(found.get(name) if value is None else found[name], value)
     elif isinstance(want, list):
         assert len(found) == len(want)
         for one, other in zip(found, want, strict=True):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pickle
 from typing import Any
 from uuid import uuid4
 
@@ -34,3 +35,14 @@ def test_a_fact_changes(db: Any) -> None:
     assert other.forget(last.id).not_found == [last.id]
     assert memory.forget(last.id).former_versions == 2
     assert (memory.count(), other.count()) == (0, 1)
+
+
+def test_a_permanent_fact_returns(db: Any) -> None:
+    memory = db.collection(f"facts-{uuid4()}", owner=("user", "ben"), ids="per_owner", embedder="local")
+    home = memory.remember("Ben lives in Lyon.")
+    trip = memory.remember("Ben is in Rome.", days=7, replaces=home.id, keep_permanent=True)
+    assert (home.returning, trip.returning, trip.to_dict()["returning"]) == ([], [home.id], [home.id])
+    assert pickle.loads(pickle.dumps(trip)).returning == [home.id]  # noqa: S301  # the test has made the pickle
+    assert b"returning" not in pickle.dumps(home)  # an older client has no such attribute
+    memory.delete(trip.id)
+    assert [fact.id for fact in memory.recall()] == [home.id]

@@ -473,6 +473,11 @@ export interface RememberOptions<Meta extends object = Record<string, unknown>> 
   metadata?: Partial<Meta>;
   /** The fact expires after this many days. */
   days?: number;
+  /**
+   * Former versions expire with the new fact. With this option, a replaced fact that has no expiry is current again
+   * instead. A node of an older release refuses the option, unless the new fact is permanent.
+   */
+  keepPermanent?: boolean;
   /** A document that has this id is overwritten. With `new`, the error is "already_exists" instead. */
   id?: ID;
   new?: boolean;
@@ -486,6 +491,8 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
   owner?: Owner;
   expiresAt?: Date;
   replaced: string[];
+  /** The ids of the permanent facts that will be current again when this one expires, if any. See `keepPermanent`. */
+  returning?: string[];
   /** The metadata that the new fact has inherited from the replaced facts. */
   inherited: Partial<Meta>;
   /** If a document was overwritten: what it had, such as a title or metadata, that the new fact lacks. */

@@ -120,7 +120,7 @@ const calls = {
       "exact"],
     leaveToNode,
   ],
-  remember: [[...write, "replaces", "title", "tags", "metadata", "days", "id", "new"], leaveToNode],
+  remember: [[...write, "replaces", "title", "tags", "metadata", "days", "keepPermanent", "id", "new"], leaveToNode],
   recall: [
     [...counting, ...ranking, "tags", "bySaved", "savedSince", "savedBefore", "history", "cursor", "allSnippets",
       "maxTextBytes", "understand"],

@@ -181,7 +181,8 @@ const make = {
   put_many: (notes, { count, bytes }) =>
     notes.putMany(idsOf(count).map((id) => ({ id, content: "x".repeat(bytes) }))),
   put_file: (notes, { name, content, owner }) => notes.putFile(new File([content], name), { owner }),
-  remember: (notes, { text }) => notes.remember(text),
+  remember: (notes, { text, keep_permanent: keepPermanent, ...options }) =>
+    notes.remember(text, { keepPermanent, ...options }),
   append: (notes, { id, content }) => notes.append(id, content),
   get: (notes, { id, ...options }) => notes.get(id, options),
   search: (notes, { text, vector, ...options }) => notes.search(text ?? vector, options),
@@ -203,7 +204,8 @@ async function collect(items) {
 
 /** Checks that a value has all of what is wanted. Objects may have more. */
 function matches(wanted, value, what) {
-  if (typeof wanted !== "object" || wanted === null) return assert.equal(value, wanted, what);
+  if (wanted === null) return assert.equal(value ?? null, null, what);
+  if (typeof wanted !== "object") return assert.equal(value, wanted, what);
   if (Array.isArray(wanted)) assert.equal(value?.length, wanted.length, `the length of ${what}`);
   for (const [name, part] of Object.entries(wanted)) matches(part, value?.[name], `${name} of ${what}`);
 }

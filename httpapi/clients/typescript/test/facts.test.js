@@ -30,6 +30,16 @@ test("a fact changes", withNodes, async () => {
   assert.deepEqual([await memory.count(), await other.count()], [0, 1]);
 });
 
+test("a permanent fact returns", withNodes, async () => {
+  const settings = { owner: ["user", "ben"], ids: "per_owner", embedder: "" };
+  const memory = new Snipdb({ endpoints, strict: true }).collection(`facts-${randomUUID()}`, settings);
+  const home = await memory.remember("Ben lives in Lyon.");
+  const trip = await memory.remember("Ben is in Rome.", { days: 7, replaces: home.id, keepPermanent: true });
+  assert.deepEqual([home.returning, trip.returning], [undefined, [home.id]]);
+  await memory.delete({ ids: [trip.id] });
+  assert.deepEqual((await memory.recall()).map((fact) => fact.id), [home.id]);
+});
+
 test("hits and facts have their slide and their neighbours", withNodes, async () => {
   const decks = new Snipdb({ endpoints, strict: true }).collection(`decks-${randomUUID()}`, { embedder: "" });
   const content = ["# Slide 1\n\nhook", "# Slide 3: Costs\n\ncrane"];
