@@ -20,6 +20,8 @@ type forgetOutput struct {
 	// FormerVersions counts the former versions that were deleted together with the forgotten memories.
 	FormerVersions int      `json:"former_versions,omitempty"`
 	NotFound       []string `json:"not_found,omitempty"`
+	// AlsoDeleted has what the forgotten memories had directly replaced, so that the model can store it again.
+	AlsoDeleted []foundMemory `json:"also_deleted,omitempty"`
 	notes
 }
 
@@ -31,9 +33,11 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	if err != nil {
 		return nil, err
 	}
-	r, _, err := c.client.Forget(ctx, m.collection, wire.ForgetInput{IDs: idList(in.IDs), Owner: owner})
+	request := wire.ForgetInput{IDs: idList(in.IDs), Owner: owner}
+	replaced := m.readReplaced(ctx, c, request)
+	r, _, err := c.client.Forget(ctx, m.collection, request)
 	if err != nil {
-		return nil, explainWriteError(err)
+		return nil, m.withReplaced(explainWriteError(err), replaced)
 	}
 	out := &forgetOutput{Forgotten: r.Forgotten, FormerVersions: r.FormerVersions, NotFound: r.NotFound}
 	if len(m.readOwners) > 0 && len(r.NotFound) > 0 {
@@ -41,6 +45,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 		out.note("none of your own memories has the ids in not_found; " + readOnlyAdvice)
 	}
 	out.note(strings.Join(r.Notes, "; "))
+	m.showDeleted(ctx, c, replaced, r, out)
 	return out, nil
 }
 

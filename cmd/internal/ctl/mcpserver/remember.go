@@ -21,7 +21,7 @@ type rememberInput struct {
 	Metadata map[string]json.RawMessage `json:"metadata,omitempty" jsonschema:"other fields to filter by, such as {\"person\": \"Ada\"}"`
 	ID       string                     `json:"id,omitempty" jsonschema:"rarely needed: an id of your choice. A memory that has it is overwritten, and loses its text, tags, metadata and lifetime. To correct a memory, use replaces instead"`
 	Owner    string                     `json:"owner,omitempty" jsonschema:"with replaces or id: the owner of those memories, if their search results have one"`
-	Days     float64                    `json:"days,omitempty" jsonschema:"forget it after so many days, with the memories that it replaces; by default, it is kept, or lives as long as the memories in replaces"`
+	Days     float64                    `json:"days,omitempty" jsonschema:"for something temporary, such as a trip: forget it after so many days. A permanent memory that it replaces is then current again. By default, it is kept, or lives as long as the memories in replaces; 99999 keeps it for good in any case"`
 }
 
 type rememberOutput struct {
@@ -30,6 +30,7 @@ type rememberOutput struct {
 	Status    string          `json:"status"`
 	Expires   string          `json:"expires,omitempty"`
 	Replaced  []string        `json:"replaced,omitempty"`
+	Returning []string        `json:"returning,omitempty"` // current again when this memory expires
 	Inherited json.RawMessage `json:"inherited,omitempty"` // from the replaced memories
 	Lost      *lostParts      `json:"lost,omitempty"`
 	Similar   []foundMemory   `json:"similar,omitempty"`
@@ -52,10 +53,10 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	}
 	request := wire.RememberInput{
 		Text: in.Text, Replaces: idList(in.Replaces), Title: in.Title, Tags: splitCommas(in.Tags), Metadata: metadata,
-		Days: in.Days, ID: in.ID, IfAbsent: len(c.restrictions) > 0,
+		Days: in.Days, ID: in.ID, IfAbsent: len(c.restrictions) > 0, KeepPermanent: true,
 	}
 	if len(c.restrictions) > 0 && in.Days > 0 && len(request.Replaces) > 0 {
-		return nil, c.refuseUnknown("delete the replaced memories when the new one expires")
+		return nil, c.refuseUnknown("delete the replaced memories when the new one expires, unless they are permanent")
 	}
 	var remarks notes
 	namesMemory := in.ID != "" || len(request.Replaces) > 0
@@ -84,6 +85,11 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	if client.IsAlreadyExists(err) && !client.OutcomeUnknown(err) {
 		return nil, c.refuseUnknown(fmt.Sprintf("overwrite the whole text of %q", in.ID))
 	}
+	if lacksKeepPermanent(err) {
+		return nil, errors.New("nothing was stored, because the database is of an older release, which would " +
+			"delete the replaced memories when this one expires. Call again without replaces, " +
+			"or with days 99999 if this memory is true for good; tell the user to upgrade the database")
+	}
 	if err != nil {
 		return nil, explainWriteError(err)
 	}
@@ -97,11 +103,17 @@ func (m *memories) remember(ctx context.Context, c caller, in rememberInput) (*r
 	return out, nil
 }
 
+// lacksKeepPermanent reports whether an older node has refused a replacement that the client couldn't safely repeat.
+func lacksKeepPermanent(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Problem.Field == "keep_permanent" && !client.OutcomeUnknown(err)
+}
+
 // remembered returns a result as the model sees it.
 func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
 	out := &rememberOutput{
 		ID: r.ID, Owner: m.shownOwner(r.Owner), Status: r.Status, Expires: shownExpiry(r.ExpiresAt),
-		Replaced: r.Replaced, Inherited: r.Inherited,
+		Replaced: r.Replaced, Returning: r.Returning, Inherited: r.Inherited,
 	}
 	if lost := r.Lost; lost != nil {
 		out.Lost = &lostParts{

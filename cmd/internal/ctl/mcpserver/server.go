@@ -4,6 +4,7 @@
 //
 //   - server.go has the transports: standard input and output, and HTTP.
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
+//   - replaced.go lets forget show the memories that it deletes along with the named ones.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - restrictions.go says which unknown arguments a deletion or an overwrite must not ignore.
 //   - owners.go says whose memories a call may read or change.

@@ -88,7 +88,7 @@ func factsOwnExpiry(m memoryTest) {
 	permanent := a.remember("A")
 	temporary := a.stores(toolInput{"text": "B", "days": 30})
 	want := map[string]time.Time{permanent: {}, temporary: m.expiry(temporary)}
-	week := a.stores(toolInput{"text": "C", "replaces": []string{permanent, temporary}, "days": 7})
+	week := m.replaceFor(7, "C", permanent, temporary).ID
 	day := a.stores(toolInput{"text": "D", "replaces": week, "days": 1})
 	for id, own := range want {
 		m.request(http.StatusOK, http.MethodPost, m.path("/docs/"+id+"/snippets"), toolInput{"content": "more"}, nil)
@@ -102,10 +102,10 @@ func factsOwnExpiry(m memoryTest) {
 	// Undoing a replacement also restores the original expiry. But a former version still doesn't outlive its
 	// successor.
 	oldest := a.remember("E")
-	month := a.stores(toolInput{"text": "F", "replaces": oldest, "days": 30})
+	month := m.replaceFor(30, "F", oldest).ID
 	other := a.remember("G")
 	want = map[string]time.Time{oldest: m.expiry(month), month: m.expiry(month), other: {}}
-	a.stores(toolInput{"text": "wrong", "replaces": a.replace("H", month, other), "days": 1})
+	m.replaceFor(1, "wrong", a.replace("H", month, other))
 	a.stores(toolInput{"text": "H"}, `"restored"`, "!was to expire")
 	for id, own := range want {
 		if got := m.expiry(id); !got.Equal(own) {
@@ -233,7 +233,8 @@ func factsSameID(m memoryTest) {
 		m.agent(ownedBy("a2")).must("forget", toolInput{"ids": "diet"}, `"not_found":["diet"]`)
 		a.has("keto>paleo", "paleo", "vegan>paleo")
 		a.finds(toolInput{"query": "vegan"}, "paleo")
-		a.must("search", toolInput{"query": "vegan", "tags": "food", "history": true}, `"expires"`)
+		a.must("search", toolInput{"query": "keto", "tags": "food", "history": true}, `"expires"`)
+		a.must("search", toolInput{"query": "vegan", "tags": "food", "history": true}, "vegan", `!"expires"`)
 		a.stores(toolInput{"text": "vegan"}, `"restored"`, "!was to expire")
 		a.must("forget", toolInput{"ids": "diet"})
 		a.has("vegan")

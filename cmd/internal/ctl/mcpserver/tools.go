@@ -102,6 +102,9 @@ func (m *memories) server(o Options) *mcp.Server {
 			`If the text changes or corrects a memory, search for that memory and pass its id in replaces. ` +
 			`The response lists similar memories. Check them: if one is no longer true, ` +
 			`call again with the same arguments and its id in replaces. Never replace one that is still true. ` +
+			`Give days for something temporary: the permanent memories that it replaces come back when it expires, ` +
+			`and the response lists them in "returning". ` +
+			`If it ends early, remember the earlier text again, with the temporary memory's id in replaces. ` +
 			`To undo a wrong replace, remember the replaced memory's exact text again, without replaces or id ` +
 			`(read returns it): then both are current. ` +
 			`If that memory has an "owner", also pass that owner, and its own id in replaces.`,
@@ -115,7 +118,9 @@ func (m *memories) server(o Options) *mcp.Server {
 			`Use it when the user asks for it, or when a memory is wrong and nothing replaces it; ` +
 			`to correct one, use remember with replaces. ` +
 			`It doesn't undo a replace, but deletes both memories; ` +
-			`to undo one, first remember the replaced text again.`,
+			`to undo one, first remember the replaced text again. ` +
+			`The response's "also_deleted" has what the forgotten memories had replaced: ` +
+			`remember any of those again that is still true and wanted.`,
 		Annotations: &mcp.ToolAnnotations{
 			Title: "Forget", DestructiveHint: yes, IdempotentHint: true, OpenWorldHint: no,
 		},

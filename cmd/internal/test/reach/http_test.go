@@ -23,13 +23,16 @@ var httpBodies = map[string]object{
 	"patchDocument":           {"title": "new"},
 	"rememberFact":            {"id": target, "text": "new"},
 	"rememberFact (replaces)": {"id": "successor", "replaces": []string{target}, "text": "new"},
-	"putDocument":             {"content": "new"},
-	"importDocuments":         {"id": target, "content": "new"},
-	"batch":                   {"op": wire.OpDeleteDoc, "id": target},
-	"appendSnippets":          {"content": "new"},
-	"putSnippet":              {"content": "new"},
-	"patchSnippet":            {"content": "new"},
-	"putEmbeddings":           {"embeddings": []object{{"index": 0, "vector": []int{0, 1}}}},
+	"rememberFact (replaces for a day)": {
+		"id": "successor", "replaces": []string{target}, "text": "new", "days": 1, "keep_permanent": true,
+	},
+	"putDocument":     {"content": "new"},
+	"importDocuments": {"id": target, "content": "new"},
+	"batch":           {"op": wire.OpDeleteDoc, "id": target},
+	"appendSnippets":  {"content": "new"},
+	"putSnippet":      {"content": "new"},
+	"patchSnippet":    {"content": "new"},
+	"putEmbeddings":   {"embeddings": []object{{"index": 0, "vector": []int{0, 1}}}},
 }
 
 // operation is an operation in openapi.json.

@@ -14,11 +14,12 @@ import (
 
 // mcpArguments has what the tools need besides their conditions.
 var mcpArguments = map[string]object{
-	"search":              {"limit": 10},
-	"search (text)":       {"limit": 10, "query": "secret"},
-	"read":                {"id": target},
-	"remember":            {"id": target, "text": "new"},
-	"remember (replaces)": {"id": "successor", "replaces": []string{target}, "text": "new"},
+	"search":                        {"limit": 10},
+	"search (text)":                 {"limit": 10, "query": "secret"},
+	"read":                          {"id": target},
+	"remember":                      {"id": target, "text": "new"},
+	"remember (replaces)":           {"id": "successor", "replaces": []string{target}, "text": "new"},
+	"remember (replaces for a day)": {"id": "successor", "replaces": []string{target}, "text": "new", "days": 1},
 }
 
 // mcpNames maps the name of a condition in the table to its name in the MCP tools, where the two differ.

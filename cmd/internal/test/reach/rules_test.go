@@ -146,7 +146,7 @@ func (f frontEnd) expect(row call, c condition) expectation {
 		want.documents = slices.DeleteFunc(want.documents, func(id string) bool { return id != target })
 		want.mayRefuse = want.mayRefuse || len(want.documents) == 0 // the call may answer "not found"
 	}
-	if strings.HasSuffix(row.name, "(replaces)") && len(want.documents) > 0 {
+	if strings.Contains(row.name, "(replaces") && len(want.documents) > 0 {
 		want.documents = append(want.documents, "ben:successor")
 	}
 	if row.kind == changes && args.given().within("as forced") {

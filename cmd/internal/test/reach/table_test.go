@@ -182,6 +182,7 @@ var httpCalls = []call{
 	{"forgetFacts", changesListed, "owner ids"},
 	{"rememberFact", stores, "owner"},
 	{"rememberFact (replaces)", stores, "owner"},
+	{"rememberFact (replaces for a day)", stores, "owner"},
 	{"putDocument", stores, "owner"},
 	{"importDocuments", stores, "owner"},
 	{"batch", changesOne, "owner"},
@@ -289,6 +290,7 @@ var mcpCalls = []call{
 	{"forget", changesListed, "as read_owner owner ids"},
 	{"remember", stores, "as read_owner owner"},
 	{"remember (replaces)", stores, "as read_owner owner"},
+	{"remember (replaces for a day)", stores, "as read_owner owner"},
 }
 
 var langChainCalls = []call{

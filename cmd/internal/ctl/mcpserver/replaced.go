@@ -1,0 +1,116 @@
+package mcpserver
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A model that forgets a wrong correction also deletes the true memory that it had replaced. So forget shows that
+// memory one last time. It never restores it, because "forget my address" must not bring the previous address back.
+
+// maxAlsoDeleted is how many replaced memories forget shows. The model pays for each with tokens.
+const maxAlsoDeleted = 10
+
+// replacedMemories are the direct former versions of the memories that a call is about to forget.
+type replacedMemories struct {
+	owner *wire.Owner
+	facts []wire.Fact
+	// incomplete is set if there may be more.
+	incomplete bool
+}
+
+// readReplaced reads what the memories in a request have replaced. A failure must not prevent forgetting.
+func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInput) replacedMemories {
+	if len(in.IDs) == 0 {
+		return replacedMemories{}
+	}
+	ids, _ := json.Marshal(in.IDs) // can't fail for strings
+	request := wire.RecallInput{
+		Owner: in.Owner, Filter: fmt.Appendf(nil, `{"_snipdb_replaced_by":{"$in":%s}}`, ids), History: true,
+		Limit: new(maxAlsoDeleted), Neighbors: snippet.MaxNeighbors,
+	}
+	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
+	if err != nil {
+		return replacedMemories{incomplete: true}
+	}
+	isNamed := func(f wire.Fact) bool { return slices.Contains(in.IDs, f.ID) }
+	return replacedMemories{owner: in.Owner, facts: slices.DeleteFunc(found.Facts, isNamed), incomplete: found.More}
+}
+
+// showDeleted adds to out those of the replaced memories that forget has deleted.
+func (m *memories) showDeleted(
+	ctx context.Context, c caller, replaced replacedMemories, r *wire.ForgetResult, out *forgetOutput,
+) {
+	for _, f := range m.deletedAmong(ctx, c, replaced, r) {
+		out.AlsoDeleted = append(out.AlsoDeleted, m.shownWhole(f))
+	}
+	if len(out.AlsoDeleted) > 0 {
+		out.note("the memories in also_deleted had been replaced by the forgotten ones, and are gone too. " +
+			"If you only meant to take back a wrong or temporary memory, remember each that is still true again, " +
+			"with its tags and metadata; if the user wanted the whole subject forgotten, do nothing")
+	}
+	if replaced.incomplete && r.FormerVersions > len(out.AlsoDeleted) {
+		out.note("not all of the deleted memories that these had replaced could be listed")
+	}
+}
+
+// deletedAmong returns the replaced memories that no longer exist. Others may be left: a user's note, the predecessor
+// of a forgotten former version, or the memory of another owner who uses the same ids.
+func (m *memories) deletedAmong(
+	ctx context.Context, c caller, replaced replacedMemories, r *wire.ForgetResult,
+) []wire.Fact {
+	if len(replaced.facts) == 0 {
+		return nil
+	}
+	request := wire.RecallInput{Owner: replaced.owner, History: true, MaxTextBytes: 1}
+	for _, f := range replaced.facts {
+		request.IDs = append(request.IDs, f.ID)
+	}
+	left, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
+	return slices.DeleteFunc(replaced.facts, func(f wire.Fact) bool {
+		if err != nil { // this is the last chance to show the text, so judge by the response
+			return !slices.Contains(r.Forgotten, f.CurrentID) || slices.Contains(r.Kept, f.ID)
+		}
+		isSame := func(other wire.Fact) bool { return other.ID == f.ID && remote.SameOwner(other.Owner, f.Owner) }
+		return slices.ContainsFunc(left.Facts, isSame)
+	})
+}
+
+// withReplaced adds the replaced memories to the error of a forget that may have deleted them. A repetition of the call
+// couldn't show them any more.
+func (m *memories) withReplaced(err error, replaced replacedMemories) error {
+	if !client.OutcomeUnknown(err) || len(replaced.facts) == 0 {
+		return err
+	}
+	var shown []foundMemory
+	for _, f := range replaced.facts {
+		shown = append(shown, m.shownWhole(f))
+	}
+	list, _ := json.Marshal(shown) // the node has checked the metadata
+	return fmt.Errorf("%w. It may also have deleted what these memories had replaced: %s", err, list)
+}
+
+// shownWhole is like shown for a fact with its first snippets, and joins up to readBytes of them.
+func (m *memories) shownWhole(f wire.Fact) foundMemory {
+	passages := []wire.Snippet{{Content: f.Text}}
+	size := len(f.Text)
+	for _, next := range f.After {
+		if size >= readBytes {
+			break
+		}
+		passages = append(passages, wire.Snippet{Content: next.Content})
+		size += len(next.Content)
+	}
+	memory := m.shown(&f)
+	memory.Text = joinSnippets(&f, passages)
+	memory.Partial = len(passages) < f.SnippetCount
+	memory.Index = nil
+	return memory
+}

@@ -1,0 +1,227 @@
+package mcpserver_test
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// An agent's natural mistakes lose no permanent memory. The cluster has two shards. Each case runs without an owner,
+// and with an owner's token for both kinds of ids.
+func TestPermanentMemoriesSurvive(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.addShard()
+	cases := map[string]func(memoryTest){
+		"trip":           tripEnds,
+		"extended":       tripIsExtended,
+		"moved":          tripBecomesAMove,
+		"early":          tripEndsEarly,
+		"forgotten":      tripIsForgotten,
+		"same-id":        tripHasTheSameID,
+		"days-forgotten": tripGetsItsDaysLater,
+		"correction":     wrongCorrectionIsForgotten,
+	}
+	for name, test := range cases {
+		m.subtest(name, test)
+	}
+	admin := nodetest.NewToken(t, m.node, "", "admin", "")
+	for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
+		for name, test := range cases {
+			m.subtest(name+"-"+ids, func(m memoryTest) {
+				m.token = admin
+				m.create(toolInput{"ids": ids})
+				test(m.withAgentsToken(admin, name))
+			})
+		}
+	}
+}
+
+// returning is the part of a result that says which memory will be current again.
+func returning(id string) string { return `"returning":["` + id + `"]` }
+
+// goesToRome stores that Ben has moved from Porto to Lyon, and is in Rome for a week.
+func (a *agent) goesToRome() (lyon, rome string) {
+	a.t.Helper()
+	lyon = a.replace("Lyon", a.remember("Porto"))
+	a.stores(toolInput{"text": "Rome", "days": 7})
+	rome = a.stores(toolInput{"text": "Rome", "days": 7, "replaces": lyon}, returning(lyon), "!expire with it")
+	return lyon, rome
+}
+
+func tripEnds(m memoryTest) {
+	a := m.agent()
+	lyon, rome := a.goesToRome()
+	a.has("Lyon>Rome", "Porto>Lyon", "Rome")
+	if expiry := m.expiry(lyon); !expiry.IsZero() {
+		m.t.Errorf("the permanent memory expires at %v", expiry)
+	}
+	m.expire(rome)
+	a.has("Lyon", "Porto>Lyon")
+	a.finds(toolInput{"query": "Porto"}, "Lyon")
+
+	// The same text gets the same id, but replaces nothing this time.
+	a.stores(toolInput{"text": "Rome", "days": 7}, rome, "!returning")
+	a.has("Lyon", "Porto>Lyon", "Rome")
+}
+
+func tripIsExtended(m memoryTest) {
+	a := m.agent()
+	lyon, rome := a.goesToRome()
+	a.stores(toolInput{"text": "Rome", "days": 10}, returning(lyon))
+	naples := a.stores(toolInput{"text": "Naples", "days": 30, "replaces": rome}, returning(lyon))
+	m.expire(rome)
+	a.has("Lyon>Naples", "Naples", "Porto>Lyon")
+	m.expire(naples)
+	a.has("Lyon", "Porto>Lyon")
+}
+
+func tripBecomesAMove(m memoryTest) {
+	a := m.agent()
+	lyon, rome := a.goesToRome()
+	a.stores(toolInput{"text": "Berlin", "replaces": rome}, returning(lyon), "inherited the lifetime", "days 99999")
+	a.stores(toolInput{"text": "Berlin", "replaces": rome, "days": 99999}, "!returning", `!"expires"`, "no longer")
+	m.expire(rome)
+	a.has("Berlin", "Lyon>Berlin", "Porto>Lyon")
+
+	// A later trip brings back only the last permanent memory.
+	oslo := a.stores(toolInput{"text": "Oslo", "days": 7, "replaces": a.remember("Berlin")})
+	m.expire(oslo)
+	a.has("Berlin", "Lyon>Berlin", "Porto>Lyon")
+}
+
+func tripEndsEarly(m memoryTest) {
+	a := m.agent()
+	lyon, rome := a.goesToRome()
+	a.replace("Rome", a.remember("Office"))
+	a.stores(toolInput{"text": "Lyon", "replaces": rome}, lyon, `"status":"restored"`, `!"expires"`, "!inherited the")
+	a.has("Lyon", "Office", "Porto>Lyon", "Rome>Lyon")
+	m.expire(rome)
+	a.has("Lyon", "Office", "Porto>Lyon")
+}
+
+func tripIsForgotten(m memoryTest) {
+	a := m.agent()
+	_, rome := a.goesToRome()
+	a.must("forget", toolInput{"ids": rome}, `"former_versions":2`, `"also_deleted"`, "Lyon", "!Porto")
+	a.has()
+
+	// The user says that the permanent memory will never be true again.
+	lyon, _ := a.goesToRome()
+	a.must("forget", toolInput{"ids": lyon}, `"former_versions":1`)
+	a.has("Rome")
+}
+
+func tripHasTheSameID(m memoryTest) {
+	a := m.agent()
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/note"), toolInput{"content": "Porto"}, nil)
+	a.stores(toolInput{"text": "Lyon", "id": "place", "replaces": "note"})
+	a.stores(toolInput{"text": "Rome", "id": "place", "replaces": "place", "days": 7}, `"returning"`)
+	m.expire("place")
+	a.has("Lyon", "Porto>Lyon")
+}
+
+// The agent has left out the days at first, and follows the advice of the result.
+func tripGetsItsDaysLater(m memoryTest) {
+	a := m.agent()
+	lyon := a.replace("Lyon", a.remember("Porto"))
+	rome := a.replace("Rome", lyon)
+	a.stores(toolInput{"text": "Rome", "days": 7, "replaces": lyon}, "longer lifetime", "the same replaces")
+	a.stores(toolInput{"text": "Rome", "days": 7, "replaces": lyon, "id": rome}, returning(lyon), "!expire with it")
+	m.expire(rome)
+	a.has("Lyon", "Porto>Lyon")
+}
+
+func wrongCorrectionIsForgotten(m memoryTest) {
+	a := m.agent()
+	long := "Peanuts. " + strings.Repeat("Some words that fill a paragraph. ", 200) + "The end."
+	peanuts := a.stores(toolInput{"text": long, "tags": "health", "replaces": a.remember("Nuts")})
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/note"), toolInput{"content": "Pollen"}, nil)
+	wrong := a.replace("Penicillin", peanuts, "note")
+	a.must("forget", toolInput{"ids": wrong}, long, `"tags":["health"]`, "remember", "!partial", "!Nuts", "!Pollen")
+	a.has("Pollen")
+
+	// Only what is gone is listed, and not what the agent has named itself.
+	first := a.remember("A")
+	second := a.replace("B", first)
+	third := a.replace("C", second)
+	a.must("forget", toolInput{"ids": second}, "!also_deleted")
+	a.must("forget", toolInput{"ids": []string{first, third}}, "!also_deleted")
+}
+
+func TestForgetShowsNoNamesakeOfAnotherOwner(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.create(toolInput{"ids": wire.IDsPerOwner})
+	agents := map[string]*agent{
+		"Ownerless": m.agent(), "Ana's": m.agent(ownedBy("ana")), "Ben's": m.agent(ownedBy("ben")),
+	}
+	for text, a := range agents {
+		a.stores(toolInput{"text": "New", "id": "new", "replaces": a.stores(toolInput{"text": text, "id": "old"})})
+	}
+	agents["Ana's"].must("forget", toolInput{"ids": "new"}, "Ana's", "!Ben's", "!Ownerless")
+	agents["Ownerless"].must("forget", toolInput{"ids": "new"}, "Ownerless", "!Ben's")
+}
+
+// A repetition of the call would find nothing to show.
+func TestForgetShowsTheReplacedMemoriesIfItsOutcomeIsUnknown(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	direct := m.agent()
+	wrong := direct.replace("Penicillin", direct.remember("Peanuts"))
+	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		if !isWrite(r) {
+			node.ServeHTTP(w, r)
+			return
+		}
+		node.ServeHTTP(httptest.NewRecorder(), r)
+		w.WriteHeader(http.StatusInternalServerError)
+	})
+	a.isRefused("forget", toolInput{"ids": wrong}, "Peanuts")
+}
+
+// The last release refuses keep_permanent, like any field that it doesn't know.
+func TestANodeWithoutKeepPermanentStillReplacesPermanentMemories(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	var refusals atomic.Int32
+	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
+		body, _ := io.ReadAll(r.Body)
+		if !bytes.Contains(body, []byte(`"keep_permanent"`)) {
+			r.Body = io.NopCloser(bytes.NewReader(body))
+			node.ServeHTTP(w, r)
+			return
+		}
+		refusals.Add(1)
+		w.Header().Set("Content-Type", wire.TypeProblem)
+		w.WriteHeader(http.StatusBadRequest)
+		_ = json.NewEncoder(w).Encode(wire.Problem{
+			Status: http.StatusBadRequest, Code: wire.CodeInvalidJSON, Field: "keep_permanent",
+			Detail: `the field "keep_permanent" is unknown here`, Outcome: "not_applied",
+		})
+	})
+	porto := a.remember("Porto")
+	rome := a.stores(toolInput{"text": "Rome", "days": 7})
+	if refusals.Load() != 0 {
+		t.Error("the option was sent without replaces")
+	}
+	lyon := a.stores(toolInput{"text": "Lyon", "replaces": porto}, `!"expires"`)
+	a.isRefused("remember", toolInput{"text": "Rome", "days": 7, "replaces": lyon}, "upgrade")
+	a.isRefused("remember", toolInput{"text": "Naples", "replaces": rome}, "upgrade") // it would inherit a lifetime
+	a.isRefused("remember", toolInput{"text": "Naples", "replaces": "typo"}, "no memory has the id")
+	a.has("Lyon", "Porto>Lyon", "Rome")
+
+	// The call gives no days, but its text is stored with a lifetime, which the node would pass on to Lyon.
+	a.replace("Rome", lyon)
+	if expiry := m.expiry(lyon); !expiry.IsZero() {
+		t.Errorf("the permanent memory expires at %v", expiry)
+	}
+}
