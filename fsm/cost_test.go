@@ -594,6 +594,19 @@ func TestALargeBatchResultIsReturnedWithoutItsContents(t *testing.T) {
 	}
 }
 
+// The router indexes the entries of such a result, and would panic without them.
+func TestACutResultKeepsTheEntriesOfTheIDIndex(t *testing.T) {
+	r := &command.Result{Items: []*command.Result{{
+		Document:  &command.ResultDocument{Id: "d", Title: "a title"},
+		IdEntries: []*command.IDEntry{{Id: "d", Version: 7}},
+	}}}
+	dropContents(r)
+	item := r.GetItems()[0]
+	if len(item.GetIdEntries()) != 1 || item.GetDocument().GetTitle() != "" {
+		t.Errorf("the result is %v", item)
+	}
+}
+
 func TestOnlyTheLastResultsAreKept(t *testing.T) {
 	m := newMachine(t)
 	m.f.o.OnlyLastResults = true

@@ -178,10 +178,12 @@ func isLargeBatch(r *command.Result) bool {
 }
 
 // dropContents removes the titles, metadata and texts from the result of a batch, as a purge may. The response to a
-// batch doesn't need them.
+// batch doesn't need them. Unlike a purge, it keeps the entries of the id index, which the router reads.
 func dropContents(r *command.Result) {
 	for _, item := range r.GetItems() {
+		idEntries := item.GetIdEntries()
 		purgeResult(item, keepNames)
+		item.IdEntries = idEntries
 	}
 }
 
