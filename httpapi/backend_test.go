@@ -41,6 +41,8 @@ type backend struct {
 
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error
+	// onWrite sees what the leader is told of each proposal.
+	onWrite func(w contract.Write)
 	// onAdmit answers AdmitWrite; nil admits everything.
 	onAdmit func(bytes int64, deletes bool) error
 	onView  func(ctx context.Context, c contract.Consistency) error
@@ -110,6 +112,9 @@ func (b *backend) ProposeFor(ctx context.Context, w contract.Write, c *command.C
 	}
 	if err := b.guard.Admit(w, true); err != nil {
 		return nil, err
+	}
+	if b.onWrite != nil {
+		b.onWrite(w)
 	}
 	c.ProposedMs = b.now().UnixMilli()
 	if b.onPropose != nil {

@@ -1,9 +1,13 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -47,6 +51,9 @@ func startWithSmallSteps(t *testing.T, onStep func(ctx context.Context, step int
 	return n
 }
 
+// anasIDs returns the query that names all of Ana's documents.
+func anasIDs() string { return strings.ReplaceAll(joined("id=d$i", anasDocuments), ",", "&") }
+
 func (n *node) wantCount(t *testing.T, query string, want int) {
 	t.Helper()
 	var got wire.CountResult
@@ -63,6 +70,7 @@ func TestADividedRequestHasOneResult(t *testing.T) {
 	}{
 		"an owner's deletion":  {"DELETE", ofAna, "", `{"deleted":50,"more":false`, 1},
 		"a deletion by filter": {"DELETE", "?metadata.old=true", "", `{"deleted":50,"more":false`, 1},
+		"a deletion by ids":    {"DELETE", "?" + anasIDs(), "", `{"deleted":50,"more":false`, 1},
 		"an update by filter":  {"PATCH", ofAna, `{"metadata":{"old":null}}`, `{"updated":50,"more":false`, 51},
 	} {
 		for _, key := range [][]string{nil, {wire.HeaderIdempotencyKey, "k"}} {
@@ -119,13 +127,232 @@ func TestADividedRequestSaysMoreBeforeItsDeadline(t *testing.T) {
 	n.wantCount(t, ofAna, anasDocuments-got.Deleted)
 }
 
-func TestADeletionByIDsStaysAtomic(t *testing.T) {
+// A deletion by ids is divided only if the leader refuses it, and not as soon as it is more than a step.
+func TestADeletionByIDsStaysAtomicIfItCan(t *testing.T) {
 	n := startWithSmallSteps(t, nil)
-	refused := n.want(t, 413, nil, "DELETE", stepsPath+"?id=d0&id=d1&id=d2&id=d3&id=d4", "").problem(t)
-	if refused.Code != wire.CodeDocumentTooLarge || refused.Outcome != contract.OutcomeNotApplied {
+	n.onPropose = nil
+	var divisible []bool
+	n.onWrite = func(w contract.Write) { divisible = append(divisible, w.Divisible) }
+	n.want(t, 200, nil, "DELETE", stepsPath+"?"+anasIDs(), "")
+	if !slices.Equal(divisible, []bool{false}) {
+		t.Errorf("the commands are divisible: %v; want one that isn't", divisible)
+	}
+	n.wantCount(t, "", 1)
+}
+
+func TestADividedDeletionByIDsSparesOtherOwners(t *testing.T) {
+	n := startWithSmallSteps(t, nil)
+	var got wire.DeleteDocumentsResult
+	n.want(t, 200, &got, "DELETE", stepsPath+ofAna+"&id=other&id=missing&"+anasIDs(), "")
+	if got.Deleted != anasDocuments || got.More {
+		t.Errorf("the response is %+v", got)
+	}
+	n.wantIDs(t, "other")
+}
+
+func TestABatchThatDeletesALargeOwnerNamesTheRouteForThat(t *testing.T) {
+	n := startWithSmallSteps(t, nil)
+	n.onPropose = func(context.Context, *command.Command) error { return &contract.CostError{Detail: "too much"} }
+	const batch = `{"operations":[{"op":"delete_owner","owner":{"type":"user","id":"ana"}}]}`
+	refused := n.want(t, 413, nil, "POST", "/v1/collections/c/batch", batch).problem(t)
+	namesRoute := strings.Contains(refused.Detail, "DELETE "+stepsPath+"?owner_type=")
+	if refused.Code != wire.CodeDocumentTooLarge || refused.Outcome != contract.OutcomeNotApplied || !namesRoute {
 		t.Errorf("the refusal is %+v", refused)
 	}
-	n.wantCount(t, ofAna, anasDocuments)
+}
+
+// A client repeats a request whose outcome is unknown. If that retry got the plain refusal, the client would take
+// not_applied for the final outcome.
+func TestARefusedStepEndsTheRequestWithItsCount(t *testing.T) {
+	const patch = `{"metadata":{"readers":"everybody"}}`
+	for name, row := range map[string]struct {
+		status int
+		quota  bool
+	}{
+		"by a quota":   {403, true},
+		"for its cost": {413, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startWithSmallSteps(t, func(_ context.Context, step int) error {
+				if step > 2 && !row.quota {
+					return &contract.CostError{Detail: "too much"}
+				}
+				return nil
+			})
+			if row.quota {
+				var usage wire.UsageList
+				n.want(t, 200, &usage, "GET", "/v1/collections/c/usage"+ofAna, "")
+				n.want(t, 200, nil, "PUT", "/v1/collections/c", fmt.Sprintf(`{"quota":{"bytes":%d}}`, usage.Items[0].Bytes+250))
+			}
+			updated := 0
+			for part := 0; ; part++ {
+				a := n.do(t, "PATCH", stepsPath+ofAna, patch, wire.HeaderIdempotencyKey, fmt.Sprint("k", part))
+				if a.status == row.status && part > 0 {
+					break
+				}
+				var got wire.PatchDocumentsResult
+				if json.Unmarshal(a.body, &got) != nil || a.status != 200 || !got.More || got.Updated == 0 {
+					t.Fatalf("request %d got %d %s", part, a.status, a.body)
+				}
+				updated += got.Updated
+			}
+			n.wantCount(t, "?metadata.readers=everybody", updated)
+		})
+	}
+}
+
+// anasRows returns a file with n of the ids of Ana's documents.
+func anasRows(n int) string {
+	var file strings.Builder
+	for i := range n {
+		fmt.Fprintf(&file, `{"id":"d%d","content":"x","metadata":{"old":true}}`+"\n", i)
+	}
+	return file.String()
+}
+
+const anasFile = filesPath + ofAna + "&name=rows.jsonl&sync=true"
+
+// The state machine answers "more" also if the log entry has no room for further deletions.
+func TestASyncGoesOnUntilOnlyChangedDocumentsAreLeft(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 200, nil, "POST", anasFile, anasRows(10))
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		deletion := c.GetMutation().GetDeleteDocuments()
+		if len(deletion.GetDocuments()) == 9 {
+			n.want(t, 200, nil, "PATCH", stepsPath+"/d7", `{"title":"still needed"}`)
+		}
+		if len(deletion.GetDocuments()) > 2 {
+			deletion.Documents = deletion.GetDocuments()[:2]
+			deletion.More = true
+		}
+		return nil
+	}
+	var got wire.FileResult
+	n.want(t, 200, &got, "POST", anasFile, anasRows(1))
+	if got.Deleted != 8 || got.Stale != 1 {
+		t.Errorf("the result is %+v", got)
+	}
+	n.wantIDs(t, "d0 d7")
+}
+
+// The first attempt of a request pauses before one of its reads or commands. Meanwhile a second attempt with the same
+// key is answered, and the program writes the documents again. The test tries every such moment.
+//
+//test:long
+func TestALateAttemptChangesNothingThatWasWrittenAfterTheResponse(t *testing.T) {
+	const documents = 3 * stepDocuments
+	for name, request := range map[string]struct{ method, path, body string }{
+		"an owner's deletion":  {"DELETE", stepsPath + ofAna, ""},
+		"a deletion by ids":    {"DELETE", stepsPath + "?" + anasIDs(), ""},
+		"a deletion by filter": {"DELETE", stepsPath + "?metadata.old=true", ""},
+		"an update by filter":  {"PATCH", stepsPath + ofAna, `{"metadata":{"old":null}}`},
+		"an upload with sync":  {"POST", anasFile, `{"id":"only","content":"x"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startWithSmallSteps(t, nil)
+			n.want(t, 200, nil, "DELETE", stepsPath+ofAna, "")
+			// Each command is a millisecond later than the one before, however quickly they follow each other.
+			began := time.Now()
+			var commands atomic.Int64
+			n.now = func() time.Time { return began.Add(time.Duration(commands.Add(1)) * time.Millisecond) }
+			store := func() { n.want(t, 200, nil, "POST", anasFile, anasRows(documents)) }
+			send := func(key string) answer {
+				return n.do(t, request.method, request.path, request.body, wire.HeaderIdempotencyKey, key)
+			}
+			var pause func()
+			refuseLargeCommands := n.onPropose
+			n.onPropose = func(ctx context.Context, c *command.Command) error {
+				pause()
+				return refuseLargeCommands(ctx, c)
+			}
+			n.onView = func(context.Context, contract.Consistency) error {
+				pause()
+				return nil
+			}
+			for moment := 1; ; moment++ {
+				pause = func() {}
+				store()
+				key := fmt.Sprint("k", moment)
+				untilPause := moment
+				pause = func() {
+					untilPause--
+					if untilPause != 0 {
+						return
+					}
+					if second := send(key); second.status != 200 {
+						t.Errorf("the second attempt got %d %s", second.status, second.body)
+					}
+					store()
+				}
+				if first := send(key); first.status != 200 {
+					t.Errorf("the first attempt got %d %s", first.status, first.body)
+				}
+				if untilPause > 0 { // the attempt has no further moment
+					if moment <= documents/stepDocuments {
+						t.Errorf("the request has only %d reads and commands, so it wasn't divided", moment-1)
+					}
+					return
+				}
+				n.wantCount(t, "?metadata.old=true", documents)
+				if t.Failed() {
+					t.Fatalf("the first attempt paused before its read or command number %d", moment)
+				}
+			}
+		})
+	}
+}
+
+// startWithManyPoints is startWithSmallSteps for Qdrant's API. It refuses every batch for its cost too.
+func startWithManyPoints(t *testing.T, onStep func(step *command.Command) error) *node {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(anasDocuments, 1))
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		m := c.GetMutation()
+		listed := len(m.GetDeleteDocuments().GetDocuments()) + len(m.GetPatchDocuments().GetDocuments())
+		switch {
+		case c.GetBatch() != nil, listed > stepDocuments:
+			return &contract.CostError{Detail: "too much"}
+		case listed == 0:
+			return nil
+		}
+		return onStep(c)
+	}
+	return n
+}
+
+func TestQdrantDividesAChangeByIDsThatWouldBeRefused(t *testing.T) {
+	n := startWithManyPoints(t, func(step *command.Command) error {
+		for _, found := range step.GetMutation().GetDeleteDocuments().GetDocuments() {
+			if found.GetRevision() == 0 {
+				t.Errorf("a step has no key, and deletes %s at any revision", found.GetId())
+			}
+		}
+		return nil
+	})
+	points := `"points":[` + joined("$i", anasDocuments) + `]`
+	n.result(t, "POST", pointsPath+"/payload", `{`+points+`,"payload":{"seen":true}}`)
+	const seen = `{"filter":{"must":{"key":"seen","match":{"value":true}}}}`
+	n.wantResult(t, pointsPath+"/count", seen, fmt.Sprintf(`{"count":%d}`, anasDocuments))
+	n.result(t, "POST", pointsPath+"/delete", `{`+points+`}`)
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
+}
+
+// The node itself retries after an outage. The refusal of that retry doesn't say what the first attempt has changed.
+func TestQdrantRefusalAfterAnInterruptedStepIsUnknown(t *testing.T) {
+	var n *node
+	steps := 0
+	n = startWithManyPoints(t, func(*command.Command) error {
+		steps++
+		if steps != 2 {
+			return nil
+		}
+		_, err := n.apply(&command.Command{Op: &command.Command_Mutation{Mutation: &command.Mutation{
+			Collection: "c", Op: &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}},
+		}}})
+		return cmp.Or(err, error(contract.ErrNoLeader))
+	})
+	n.wantRefusal(t, 504, "can't tell", "POST", pointsPath+"/payload", `{"filter":{},"payload":{"seen":true}}`)
 }
 
 // The first attempt stores documents one by one, and the retry may find that they fit into a batch.

@@ -29,6 +29,7 @@ func (r *Request) apply(ctx context.Context, propose func() (*command.Result, er
 	key := "qdrant/" + rand.Text()
 	hash := sha256.Sum256([]byte(key))
 	r.Write.Idempotency = &command.Idempotency{Key: key, RequestHash: hash[:], RequestId: r.Write.ID}
+	r.Write.Divided = false
 	attempts := write.Retry(ctx, r.retryPolicy(), func() (*command.Result, error) {
 		if !r.locked {
 			unlock, err := r.Write.Lock(ctx, false) // gives way to a sweep that has lost to other writes
@@ -46,9 +47,10 @@ func (r *Request) apply(ctx context.Context, propose func() (*command.Result, er
 		r.changed = true
 		return nil
 	}
-	// Only a result of the state machine, which it keeps under the key, says what became of an earlier attempt.
+	// Only a result of the state machine, which it keeps under the key, says what became of an earlier attempt. Even
+	// that result says nothing of the steps of a divided attempt, because they have no key.
 	_, refused := errors.AsType[*apierr.Error](err)
-	conclusive := refused && !transient(err)
+	conclusive := refused && !transient(err) && !r.Write.Divided
 	if attempts.MaybeApplied && !conclusive {
 		return &contract.OutcomeUnknownError{
 			Cause: err, Detail: "this node can't tell whether the write will be applied; repeat the request",

@@ -229,7 +229,7 @@ func (s *sweep) commitBatch(ctx context.Context, p *page) (done bool, err error)
 		}
 	}
 	err = s.applyBatch(ctx, p.operations)
-	if hasCode(err, wire.CodeDocumentTooLarge) && s.bulk != nil && !s.byIDs {
+	if hasCode(err, wire.CodeDocumentTooLarge) && s.bulk != nil {
 		return s.commitBulk(ctx, p) // which is divided as far as the node's memory requires
 	}
 	if hasCode(err, wire.CodeRevisionMismatch) || hasCode(err, wire.CodeNotFound) {
@@ -250,7 +250,9 @@ func (s *sweep) commitBulk(ctx context.Context, p *page) (done bool, err error) 
 		written = result.GetUpdated()
 		return result, err
 	})
-	if written == 0 { // all points were skipped, so the request can still be atomic
+	// If all points were skipped, the request can still be atomic. But the count of a divided command leaves out what
+	// its failed attempts have written.
+	if written == 0 && !s.Write.Divided {
 		s.changed = changedBefore
 	}
 	return done, err

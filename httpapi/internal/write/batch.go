@@ -32,11 +32,19 @@ func (o *Operation) Batch(ctx context.Context, operations []OperationBody) (*com
 		}
 		mutations[i] = m
 	}
-	return o.propose(ctx, &Proposal{
+	result, err := o.propose(ctx, &Proposal{
 		collection: o.Collection,
 		vectors:    b.vectors,
 		command:    &command.Command{Op: &command.Command_Batch{Batch: &command.Batch{Mutations: mutations}}},
 	})
+	deletesOwner := func(m *command.Mutation) bool { return m.GetDeleteOwner() != nil }
+	if isTooCostly(err) && slices.ContainsFunc(mutations, deletesOwner) {
+		// The usual advice is to divide the batch, but this operation may be too large by itself.
+		return nil, apierr.New(wire.CodeDocumentTooLarge, "", "%s. A batch is atomic, and so is its %s; "+
+			"DELETE /v1/collections/%s/docs?%s=…&%s=… deletes an owner of any size, in steps",
+			apierr.Translate(err).Detail, wire.OpDeleteOwner, o.Collection, wire.ParamOwnerType, wire.ParamOwnerID)
+	}
+	return result, err
 }
 
 // OperationBody is wire.Operation with embeddings whose index can be missing.

@@ -26,6 +26,8 @@ type Proposal struct {
 	stored *Sample
 	// found says that the server has chosen the documents that the command lists, although no filter has.
 	found bool
+	// divided is set once Submit has begun to apply the command in steps.
+	divided bool
 	// Vectors says what Submit has done with vectors that it could not simply take.
 	Vectors wire.VectorReport
 }
@@ -71,6 +73,7 @@ func (o *Operation) propose(ctx context.Context, p *Proposal) (*command.Result, 
 	p.command.Idempotency = o.Idempotency
 	o.Begun = true
 	result, err := o.Submit(ctx, p)
+	o.Divided = o.Divided || p.divided
 	o.w.opts.Metrics.Failed(err)
 	if err != nil {
 		return nil, err

@@ -143,10 +143,7 @@ func (found OwnerCounts) share(total int, rest snippet.Owner) OwnerCounts {
 // FindOwners sets Found for a deletion of ids that names no owner. It reads this node's state, and gives up at any
 // error, because the deletion must not depend on it.
 func (o *Operation) FindOwners(ctx context.Context, ids []string) {
-	const (
-		page  = 50              // with the largest metadata, 3 MiB
-		limit = 2 * time.Second // don't wait long for a shard that is down; the deletion may not need it
-	)
+	const limit = 2 * time.Second // don't wait long for a shard that is down; the deletion may not need it
 	ctx, cancel := context.WithTimeout(ctx, min(time.Until(query.HalfTime(ctx)), limit))
 	defer cancel()
 	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Local})
@@ -161,8 +158,9 @@ func (o *Operation) FindOwners(ctx context.Context, ids []string) {
 	rows := budget.RowsOf(ctx)
 	used := rows.Used()
 	o.Found = OwnerCounts{}
-	for some := range slices.Chunk(slices.Sorted(slices.Values(ids)), page) {
-		found, err := query.Documents(ctx, v, coll, snippet.ListQuery{IDs: some, Order: snippet.ByID, Limit: page})
+	for some := range slices.Chunk(slices.Sorted(slices.Values(ids)), lookupPage) {
+		q := snippet.ListQuery{IDs: some, Order: snippet.ByID, Limit: lookupPage}
+		found, err := query.Documents(ctx, v, coll, q)
 		rows.Rewind(used)
 		if err != nil {
 			return

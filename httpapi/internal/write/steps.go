@@ -13,29 +13,39 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
-	"github.com/snipdb/snipdb/httpapi/internal/budget"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A deletion of an owner, and a deletion or update of the documents that the server has found, is usually one command.
-// Only the leader knows how much stored data that command touches, and refuses it if it is more than a step
-// (command.Cost.FitsStep). The documents are then changed by several commands. Their size is found by trial: it is
-// halved after a refusal, and grows after a success.
+// A deletion or update of many documents is usually one command. Only the leader knows how much stored data that
+// command touches, and refuses it if it is too much. The documents are then listed (steps_list.go), and changed by
+// several commands. Their size is found by trial: it is halved after a refusal, and grows after a success.
 //
-// The steps have no idempotency keys, because repeating one is harmless. The request's key goes on a closing command
-// that changes nothing. So a retry after a failure continues the work, and a retry after a response gets that response.
+// The request's idempotency key goes on a closing command that changes nothing. So a retry after a failure continues
+// the work, and a retry after a response gets that response.
+//
+// The steps have no keys, and one of them may be applied long after another attempt has been answered. That is
+// harmless, because a step names the revisions that were listed, and the key was still unused after the listing. So
+// the step can't change what was written after that response.
 
 // closingMark follows the request id in the idempotency row of a closing command, and precedes the number of documents
 // that the steps have changed. The state machine stores a request id as it is, and no client's id has a space.
 const closingMark = " after "
 
-// isDivisible reports whether the server may divide a proposal. What a client names itself stays atomic: a batch, and a
-// deletion by ids.
-func (o *Operation) isDivisible(p *Proposal) bool {
-	m := p.command.GetMutation()
-	listsDocuments := m.GetDeleteDocuments() != nil || m.GetPatchDocuments() != nil
-	return m.GetDeleteOwner() != nil || listsDocuments && (o.ByFilter || p.found)
+// changesMany reports whether a command is of a kind that can be divided. A batch isn't, because it promises atomicity.
+func changesMany(c *command.Command) bool {
+	m := c.GetMutation()
+	return m.GetDeleteOwner() != nil || m.GetDeleteDocuments() != nil || m.GetPatchDocuments() != nil
+}
+
+// dividesEarly reports whether a proposal is divided as soon as it is more than a step (command.Cost.FitsStep). That
+// holds if the server chooses the documents. Those that a client names stay in one command as long as memory allows.
+func (o *Operation) dividesEarly(p *Proposal) bool {
+	return changesMany(p.command) && (o.ByFilter || p.found || p.command.GetMutation().GetDeleteOwner() != nil)
+}
+
+// isTooCostly reports whether a command was refused for its cost, and no copy of it can still be applied.
+func isTooCostly(err error) bool {
+	_, tooCostly := errors.AsType[*contract.CostError](err)
+	return tooCostly && contract.Outcome(err) == contract.OutcomeNotApplied
 }
 
 // proposeInSteps proposes a command, and divides it if it may and must. The result is that of the whole.
@@ -44,15 +54,25 @@ func (o *Operation) proposeInSteps(ctx context.Context, p *Proposal) (*command.R
 	if o.CountAsOne {
 		w.Operations = 1
 	}
-	w.Divisible = o.isDivisible(p)
+	w.Divisible = o.dividesEarly(p)
 	result, err := o.proposeUntilCounted(ctx, w, p.command)
-	if _, tooCostly := errors.AsType[*contract.CostError](err); !w.Divisible || !tooCostly || isUnknown(err) {
+	if !changesMany(p.command) || !isTooCostly(err) {
 		return withSteps(result), err
 	}
 	s := &steps{o: o, whole: p.command}
 	if err := s.list(ctx); err != nil {
 		return nil, &contract.NotAppliedError{Cause: err}
 	}
+	if s.listedLate && p.command.GetIdempotency() != nil {
+		// If another attempt has been answered since the refusal, the list may have documents that were written after
+		// that response. The leader never refuses a replay for its cost, so a second refusal rules this out.
+		w.Operations = 0
+		result, err := o.proposeUntilCounted(ctx, w, p.command)
+		if !isTooCostly(err) {
+			return withSteps(result), err
+		}
+	}
+	p.divided = true
 	result, err = s.run(ctx)
 	if s.changed == 0 {
 		return result, err
@@ -67,8 +87,6 @@ func (o *Operation) proposeInSteps(ctx context.Context, p *Proposal) (*command.R
 	}
 	return result, nil
 }
-
-func isUnknown(err error) bool { return contract.Outcome(err) == contract.OutcomeUnknown }
 
 // withSteps completes the result of a closing command with what its steps have changed.
 func withSteps(r *command.Result) *command.Result {
@@ -91,66 +109,15 @@ type steps struct {
 	scope *command.Owner
 	// left are the documents that no step has covered yet.
 	left []*command.FoundDocument
+	// listedLate is set if some of them were read only after the whole command had been refused.
+	listedLate bool
 	// more is set if documents beyond left may need the change.
 	more    bool
 	changed uint32
 }
 
-// list sets the documents to change.
-func (s *steps) list(ctx context.Context) error {
-	s.scope = s.whole.GetScope()
-	switch op := s.whole.GetMutation().GetOp().(type) {
-	case *command.Mutation_DeleteDocuments:
-		s.left = op.DeleteDocuments.GetDocuments()
-		s.more = op.DeleteDocuments.GetMore()
-	case *command.Mutation_PatchDocuments:
-		s.left = op.PatchDocuments.GetDocuments()
-		s.more = op.PatchDocuments.GetMore()
-	case *command.Mutation_DeleteOwner:
-		// With this scope, a step spares a document that another owner has created under a listed id meanwhile.
-		s.scope = op.DeleteOwner.GetOwner()
-		return s.listOwner(ctx)
-	}
-	return nil
-}
-
-// listOwner lists up to snippet.MaxOwnerDelete of the owner's documents, for deletion at whatever revision.
-func (s *steps) listOwner(ctx context.Context) error {
-	v, err := s.o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	coll, err := query.OpenCollection(v, s.o.Collection)
-	if err != nil {
-		return err
-	}
-	rows := budget.RowsOf(ctx)
-	used := rows.Used()
-	q := snippet.ListQuery{Owner: OwnerOf(s.scope), Order: snippet.ByID, Limit: minSweepPage}
-	until := query.HalfTime(ctx)
-	for {
-		page, err := query.Documents(ctx, v, coll, q)
-		rows.Rewind(used)
-		if err != nil {
-			return err
-		}
-		for i := range page.Documents {
-			found := command.Found(&page.Documents[i])
-			found.Revision = 0
-			s.left = append(s.left, found)
-		}
-		q.Cursor = page.NextCursor
-		q.Limit = min(nextPageLimit(page.Documents), snippet.MaxOwnerDelete-len(s.left))
-		s.more = q.Cursor != ""
-		if !s.more || q.Limit == 0 || time.Now().After(until) {
-			return nil
-		}
-	}
-}
-
-// run proposes steps until no document is left, or the request's deadline is near. It returns the first refusal or
-// error, or else the result of the whole.
+// run proposes steps until no document is left, a step is refused, or the request's deadline is near. It returns the
+// result of the whole, unless a step fails, or is refused before anything has changed.
 func (s *steps) run(ctx context.Context) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
 	// The end of the time is kept for a step that takes longer than those before it, and for the closing command.
@@ -163,11 +130,17 @@ func (s *steps) run(ctx context.Context) (*command.Result, error) {
 		size = min(size, len(s.left))
 		began := time.Now()
 		result, err := s.propose(ctx, s.command(s.left[:size], false), size > 1)
-		if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly && size > 1 && !isUnknown(err) {
+		if isTooCostly(err) && size > 1 {
 			size /= 2
 			continue
 		}
-		if err != nil || !result.GetOutcome().Applied() {
+		refused := isTooCostly(err) || err == nil && !result.GetOutcome().Applied()
+		if refused && s.changed > 0 {
+			// After an error, a client would retry and get the plain refusal, which says that nothing has changed. So
+			// the response counts the changes and says "more", and the next request gets the refusal.
+			break
+		}
+		if refused || err != nil {
 			return result, err
 		}
 		last = result

@@ -243,28 +243,62 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 	return true
 }
 
-// deleteUnchanged deletes documents unless they have changed. That is safe to repeat, so it needs no idempotency keys.
-// If they all have one owner, naming it keeps other shards out of the write.
+// deleteUnchanged deletes all of the documents that haven't changed, or fails. That is safe to repeat, so it needs no
+// idempotency keys. If the documents all have one owner, naming it keeps other shards out of the write.
 func (u *upload) deleteUnchanged(
 	ctx context.Context, docs []loader.Stored, owner snippet.Owner,
 ) (deleted int, err error) {
 	for some := range slices.Chunk(docs, snippet.MaxOwnerDelete) {
-		deletion := &command.DeleteDocuments{}
+		var left []*command.FoundDocument
 		for _, doc := range some {
-			deletion.Documents = append(deletion.Documents, &command.FoundDocument{Id: doc.Key, Revision: doc.Revision})
+			left = append(left, &command.FoundDocument{Id: doc.Key, Revision: doc.Revision})
 		}
-		op := &command.Mutation_DeleteDocuments{DeleteDocuments: deletion}
-		p := NewProposal(u.o.NewBuilder(ctx), &command.Mutation{Collection: u.o.Collection, Op: op})
-		p.found = true
-		p.limitTo(owner)
-		result, err := u.submit(ctx, p)
-		if err == nil {
-			err = apierr.Refusal(result, false)
+		for len(left) > 0 {
+			result, err := u.deleteListed(ctx, left, owner)
+			if err != nil {
+				return deleted, err
+			}
+			deleted += int(result.GetUpdated())
+			if !result.GetMore() {
+				break
+			}
+			// The result doesn't say whether documents were skipped because they had changed, or were left for lack of
+			// time or of room in the log entry.
+			left, err = u.unchanged(ctx, left, owner)
+			if err != nil {
+				return deleted, &contract.NotAppliedError{Cause: err}
+			}
 		}
-		if err != nil {
-			return deleted, err
-		}
-		deleted += int(result.GetUpdated())
 	}
 	return deleted, nil
+}
+
+// deleteListed proposes one deletion, whose result may say "more".
+func (u *upload) deleteListed(
+	ctx context.Context, docs []*command.FoundDocument, owner snippet.Owner,
+) (*command.Result, error) {
+	op := &command.Mutation_DeleteDocuments{DeleteDocuments: &command.DeleteDocuments{Documents: docs}}
+	p := NewProposal(u.o.NewBuilder(ctx), &command.Mutation{Collection: u.o.Collection, Op: op})
+	p.found = true
+	p.limitTo(owner)
+	result, err := u.submit(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	return result, apierr.Refusal(result, false)
+}
+
+// unchanged returns those of the documents that are still stored with the same revisions.
+func (u *upload) unchanged(
+	ctx context.Context, docs []*command.FoundDocument, owner snippet.Owner,
+) ([]*command.FoundDocument, error) {
+	revisions := make(map[snippet.Key]uint64, len(docs))
+	keys := make([]snippet.Key, len(docs))
+	for i, doc := range docs {
+		keys[i] = doc.Key()
+		revisions[doc.Key()] = doc.GetRevision()
+	}
+	current, err := u.o.currentRevisions(ctx, keys, cmp.Or(u.o.Scope, owner))
+	hasChanged := func(doc *command.FoundDocument) bool { return doc.GetRevision() != revisions[doc.Key()] }
+	return slices.DeleteFunc(current, hasChanged), err
 }

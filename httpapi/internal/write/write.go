@@ -14,7 +14,7 @@
 //
 // Two kinds of writes take several commands: changes by filter (sweep.go) and uploaded files (upload*.go). retry.go has
 // the retry loop of uploads, imports and Qdrant's API, and locks.go the locks with which that API's writes take turns.
-// steps.go divides a change of many documents that is too much for one log entry.
+// steps.go and steps_list.go divide a change of many documents that is too much for one log entry.
 //
 // # A new field of a document
 //
@@ -162,6 +162,9 @@ type Receipt struct {
 	// Begun is set before a command may reach the log. An error before that means not_applied; after it, the error
 	// itself must say so.
 	Begun bool
+	// Divided is set once a command has been divided into steps. If that attempt fails, it may have changed documents
+	// without using the idempotency key, so the result of a retry doesn't speak for it.
+	Divided bool
 	// Index and Term are the position of the last result; 0: there is none.
 	Index, Term uint64
 	// Replayed is set if the result is that of an earlier request with the same idempotency key.
