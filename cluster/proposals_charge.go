@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // A committed entry can't be refused: a node that dies of it dies again at each restart, and so do the others. So the
@@ -134,7 +135,7 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 		p.log.Warn("proposing a command without knowing its cost", "error", err)
 		return verdict{instruction: joinEntry}
 	}
-	limit := p.costs.MemoryLimit
+	limit := failpoint.Value(failpoint.EntryMemory, p.costs.MemoryLimit)
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
 	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
 	outweighsItsSize := cost.Work > sharedWork+sharedWorkPerByte*time.Duration(len(pr.encoded))

@@ -174,7 +174,8 @@ func slim(r *command.Result, c *command.Command) *command.Result {
 
 // isLargeBatch reports whether the result of a batch repeats so much of its documents that copies of it matter.
 func isLargeBatch(r *command.Result) bool {
-	return len(r.GetItems()) > 1 && proto.Size(r) > maxBatchResultBytes
+	return len(r.GetItems()) > 1 &&
+		int64(proto.Size(r)) > failpoint.Value(failpoint.BatchResultBytes, maxBatchResultBytes)
 }
 
 // dropContents removes the titles, metadata and texts from the result of a batch, as a purge may. The response to a

@@ -91,7 +91,7 @@ func formatRules() rules {
 		maxVisited:   MaxVisitedSnippets,
 		maxSnippets:  snippet.MaxSnippets,
 		maxColls:     snippet.MaxCollections,
-		maxOwnerDocs: snippet.MaxOwnerDelete,
+		maxOwnerDocs: int(failpoint.Value(failpoint.FoundDocuments, snippet.MaxOwnerDelete)),
 		batchBytes:   maxBatchBytes,
 
 		maxCounted:    MaxCountedRows,

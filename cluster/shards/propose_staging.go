@@ -34,7 +34,8 @@ type staging struct {
 // without its snippets. Any other command is returned as it is, with a nil staging.
 func newStaging(c *command.Command) (*staging, *command.Command, error) {
 	put := c.GetMutation().GetPutDocument()
-	if !mayExceedEntry(put) || proto.Size(c)+routingBytes+command.CommandOverhead <= command.MaxEntryBytes {
+	entryBytes := int(failpoint.Value(failpoint.StagedAbove, command.MaxEntryBytes))
+	if !mayExceed(put, entryBytes) || proto.Size(c)+routingBytes+command.CommandOverhead <= entryBytes {
 		return nil, c, nil
 	}
 	st := &staging{}
@@ -60,14 +61,14 @@ func newStaging(c *command.Command) (*staging, *command.Command, error) {
 	return st, proto.CloneOf(c), nil
 }
 
-// mayExceedEntry spares small puts the exact computation of their size.
-func mayExceedEntry(put *command.PutDocument) bool {
+// mayExceed spares small puts the exact computation of their size.
+func mayExceed(put *command.PutDocument, entryBytes int) bool {
 	const snippetOverhead = 256 // the hash, the model's name and the framing
 	n := 0
 	for _, in := range put.GetSnippets() {
 		n += len(in.GetContent()) + len(in.GetVector()) + snippetOverhead
 	}
-	return n > command.MaxEntryBytes/2
+	return n > entryBytes/2
 }
 
 // proposeFunc proposes a command in a shard.

@@ -1,6 +1,10 @@
 package command
 
-import "time"
+import (
+	"time"
+
+	"github.com/snipdb/snipdb/storage/failpoint"
+)
 
 // Cost estimates what it takes to apply a command. A command's size says little about that, because a small command may
 // rewrite, delete or repeat much stored data. The leader computes the cost before it proposes a command. It is no part
@@ -23,4 +27,6 @@ const (
 )
 
 // FitsStep reports whether the cost is within the limits of a step.
-func (c Cost) FitsStep() bool { return c.Memory <= StepMemory && c.Work <= stepWork }
+func (c Cost) FitsStep() bool {
+	return c.Memory <= StepMemory && c.Work <= time.Duration(failpoint.Value(failpoint.StepWork, int64(stepWork)))
+}

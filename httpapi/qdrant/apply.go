@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -22,6 +23,9 @@ const (
 	// batchPoints allows for two operations per point.
 	batchPoints = snippet.MaxBatch / 2
 )
+
+// pointsPerCommand returns batchPoints, unless a test has lowered it.
+func pointsPerCommand() int { return int(failpoint.Value(failpoint.QdrantPoints, batchPoints)) }
 
 // apply proposes one command until its outcome is known. propose must build the same command each time. Qdrant's
 // clients send no idempotency key, so the command gets a random one, with which it is applied once.

@@ -99,7 +99,7 @@ func (r *Request) change(ctx context.Context, which selector, c change) (missing
 func (s *sweep) run(ctx context.Context) error {
 	s.giveUp = query.HalfTime(ctx)
 	var from pointID
-	size := batchPoints
+	size := pointsPerCommand()
 	exclusive := false
 	for {
 		p, done, err := s.attempt(ctx, from, size, exclusive)
@@ -114,7 +114,7 @@ func (s *sweep) run(ctx context.Context) error {
 		switch {
 		case done:
 			from = *p.next
-			size = min(2*size, batchPoints)
+			size = min(2*size, pointsPerCommand())
 		case !s.isWhole(p): // a smaller page is less likely to meet another write
 			size = max(len(p.found)/2, 1)
 		case time.Now().After(s.giveUp):

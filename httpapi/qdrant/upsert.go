@@ -203,7 +203,7 @@ func (r *Request) Upsert(ctx context.Context) error {
 		var operations []write.OperationBody
 		bytes := 0
 		n := 0
-		for ; n < min(len(points), batchPoints); n++ {
+		for ; n < min(len(points), pointsPerCommand()); n++ {
 			put := putEdit(coll.Name, points[n].ID.document, r.Scope, points[n].document(), true)
 			// One point always fits, because its payload, its text and its vector have limits.
 			if bytes+put.bytes > batchBytes {

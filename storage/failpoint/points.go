@@ -74,6 +74,15 @@ const (
 	HandOverAfter Name = "handover.after"
 )
 
+// The commands of a client's request (package httpapi/internal/write). With the action error, a test fails the Nth
+// command of a request that takes several.
+const (
+	// The command is not sent on. Earlier commands of the request may have been applied.
+	RequestCommandBefore Name = "request.command.before"
+	// The command has its result, which the request never learns.
+	RequestCommandAfter Name = "request.command.after"
+)
+
 // Cross-shard transactions (package cluster/shards). These kill the coordinator.
 const (
 	// All participants have prepared, and there is no commit record. The transaction is aborted.
@@ -244,6 +253,26 @@ const (
 	ClockDrift Name = "clock.drift_ppm"
 )
 
+// Values that are thresholds of writes. TestTwoShardsRespondLikeOne lowers them, so that small requests cross them.
+const (
+	// The work of a step, in nanoseconds.
+	StepWork Name = "step.work_ns"
+	// The time before a request's deadline at which it begins no further step, in nanoseconds.
+	StepMargin Name = "step.margin_ns"
+	// The memory above which the leader refuses a command, in bytes.
+	EntryMemory Name = "entry.memory_bytes"
+	// Documents that one request finds by filter or owner, and that one log entry deletes.
+	FoundDocuments Name = "found.documents"
+	// The size above which a batch's result loses its contents.
+	BatchResultBytes Name = "batch.result_bytes"
+	// Documents in one batch of an upload.
+	UploadDocuments Name = "upload.batch_documents"
+	// Points in one command of Qdrant's API.
+	QdrantPoints Name = "qdrant.batch_points"
+	// The size above which a put is staged in chunks.
+	StagedAbove Name = "staging.above_bytes"
+)
+
 // kind is what a failpoint can do.
 type kind int
 
@@ -264,6 +293,7 @@ var points = map[Name]kind{
 	BootstrapAfter: plain, FoundingEnd: plain, JoinTakenIn: plain,
 	ProposeBefore: plain, ProposeAnswer: plain, TickBefore: plain, TickAfter: plain,
 	MemberChange: plain, HandOverBefore: plain, HandOverAfter: plain,
+	RequestCommandBefore: fallible, RequestCommandAfter: fallible,
 	StartupRestored: plain, StartupDropped: plain, ConfigurationBeforeRename: plain,
 	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
 	PartPrepare: plain, PartCommit: plain, PartFinish: plain,
@@ -283,6 +313,8 @@ var points = map[Name]kind{
 	PurgeCompacted: plain, PurgeManifest: plain, PurgeSealed: plain, PurgeLogFile: plain,
 	CloseRaftBefore: plain, CloseRaftAfter: plain, CloseStoreBefore: plain, CloseStoreAfter: plain,
 	ExpireMaxRows: value, LogFileBytes: value, WordsSnippets: value, ClockOffset: value, ClockDrift: value,
+	StepWork: value, StepMargin: value, EntryMemory: value, FoundDocuments: value, BatchResultBytes: value,
+	UploadDocuments: value, QdrantPoints: value, StagedAbove: value,
 	FactOperations: value,
 }
 

@@ -18,8 +18,8 @@ import (
 //     revisions that were read. So a late batch changes nothing that has been written since.
 //  3. The commit comes last, because its key marks the request as done.
 
-// batchOperations is the number of operations beyond which a call is divided.
-var batchOperations = int(failpoint.Value(failpoint.FactOperations, snippet.MaxBatch))
+// batchOperations returns the number of operations beyond which a call is divided.
+func batchOperations() int { return int(failpoint.Value(failpoint.FactOperations, snippet.MaxBatch)) }
 
 // plan has the operations of one attempt.
 type plan struct {
@@ -34,7 +34,7 @@ type plan struct {
 func (p plan) divide() (early, commit []wire.Operation) {
 	inCommit := min(len(p.main), snippet.MaxBatch)
 	others := slices.Concat(p.history, p.main[inCommit:])
-	room := max(batchOperations-inCommit, 0)
+	room := max(batchOperations()-inCommit, 0)
 	cut := max(len(others)-room, 0)
 	return others[:cut], slices.Concat(p.main[:inCommit], others[cut:])
 }
@@ -53,7 +53,7 @@ func (m *memory) apply(ctx context.Context, p plan) (Written, error) {
 	if err != nil || written.Replayed {
 		return written, err
 	}
-	for ops := range slices.Chunk(early, batchOperations) {
+	for ops := range slices.Chunk(early, batchOperations()) {
 		if _, err := m.store.Write(ctx, Batch{Operations: ops, Role: Early}); err != nil {
 			return Written{}, err
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // proposeUntilCounted proposes a command, and repeats it while the state machine is counting the documents of one of
@@ -15,7 +16,13 @@ func (o *Operation) proposeUntilCounted(
 	ctx context.Context, w contract.Write, cmd *command.Command,
 ) (*command.Result, error) {
 	for {
+		if failpoint.Error(failpoint.RequestCommandBefore) != nil {
+			return nil, contract.ErrNoLeader
+		}
 		result, err := o.w.node.ProposeFor(ctx, w, cmd)
+		if err := failpoint.Error(failpoint.RequestCommandAfter); err != nil {
+			return nil, &contract.OutcomeUnknownError{Cause: err}
+		}
 		if err != nil || result.GetOutcome() != command.Outcome_USAGE_PENDING || ctx.Err() != nil {
 			return result, err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // A deletion or update of many documents is usually one command. Only the leader knows how much stored data that
@@ -121,7 +122,7 @@ type steps struct {
 func (s *steps) run(ctx context.Context) (*command.Result, error) {
 	deadline, _ := ctx.Deadline()
 	// The end of the time is kept for a step that takes longer than those before it, and for the closing command.
-	margin := time.Until(deadline) / 4
+	margin := time.Duration(failpoint.Value(failpoint.StepMargin, int64(time.Until(deadline)/4)))
 	var last *command.Result
 	for size := (len(s.left) + 1) / 2; len(s.left) > 0; {
 		if last != nil && time.Until(deadline) < margin {

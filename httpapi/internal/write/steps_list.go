@@ -105,7 +105,7 @@ func (s *steps) listOwner(ctx context.Context) error {
 	}
 	rows := budget.RowsOf(ctx)
 	used := rows.Used()
-	q := snippet.ListQuery{Owner: OwnerOf(s.scope), Order: snippet.ByID, Limit: minSweepPage}
+	q := snippet.ListQuery{Owner: OwnerOf(s.scope), Order: snippet.ByID, Limit: min(minSweepPage, maxFound())}
 	until := query.HalfTime(ctx)
 	for {
 		page, err := query.Documents(ctx, v, coll, q)
@@ -117,7 +117,7 @@ func (s *steps) listOwner(ctx context.Context) error {
 			s.left = append(s.left, command.Found(&page.Documents[i]))
 		}
 		q.Cursor = page.NextCursor
-		q.Limit = min(nextPageLimit(page.Documents), snippet.MaxOwnerDelete-len(s.left))
+		q.Limit = min(nextPageLimit(page.Documents), maxFound()-len(s.left))
 		s.more = q.Cursor != ""
 		if !s.more || q.Limit == 0 || time.Now().After(until) {
 			return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -50,6 +51,9 @@ const (
 	minSweepPage    = 8
 	sweepPageGrowth = 8
 )
+
+// maxFound returns how many documents one request finds by filter or by owner.
+func maxFound() int { return int(failpoint.Value(failpoint.FoundDocuments, snippet.MaxOwnerDelete)) }
 
 // take returns where a sweep resumes. The cursor is "" for a new sweep.
 func (s *sweeps) take(sweep sweepID, now time.Time) sweepCursor {
@@ -116,7 +120,7 @@ func (o *Operation) findDocuments(
 	defer rows.Rewind(used)
 	for {
 		rows.Rewind(used)
-		q.Limit = min(found.end.pageLimit, snippet.MaxOwnerDelete-len(found.documents))
+		q.Limit = min(found.end.pageLimit, maxFound()-len(found.documents))
 		page, err := query.Documents(ctx, v, coll, q)
 		if err != nil {
 			return nil, err
@@ -139,7 +143,7 @@ func (o *Operation) findDocuments(
 		}
 		found.end.cursor = q.Cursor
 		found.more = !atEnd || needsSecondPass
-		full := len(found.documents) == snippet.MaxOwnerDelete
+		full := len(found.documents) == maxFound()
 		if atEnd || full || time.Now().After(until) {
 			return found, nil
 		}

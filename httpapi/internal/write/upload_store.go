@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -94,7 +95,8 @@ func mayJoin(pending []*importer.Document, pendingBytes int64, doc *importer.Doc
 	if isLarge(pending[0]) || isLarge(doc) {
 		return false
 	}
-	return len(pending) < FileBatchDocuments && pendingBytes+doc.Bytes <= fileBatchBytes
+	most := int(failpoint.Value(failpoint.UploadDocuments, FileBatchDocuments))
+	return len(pending) < most && pendingBytes+doc.Bytes <= fileBatchBytes
 }
 
 // isLarge reports whether a document needs a step of its own.

@@ -78,6 +78,8 @@ var matrix = []row{
 	{point: failpoint.LogStoreAfter, drive: formAlone},
 
 	// Writes.
+	{point: failpoint.RequestCommandBefore, within: 20, drive: followerUnderLoad},
+	{point: failpoint.RequestCommandAfter, within: 20, drive: followerUnderLoad},
 	{point: failpoint.ProposeBefore, within: 60, drive: leaderUnderLoad},
 	{point: failpoint.ProposeAnswer, within: 60, drive: leaderUnderLoad},
 	{point: failpoint.LogStoreBefore, within: 60, drive: leaderUnderLoad},

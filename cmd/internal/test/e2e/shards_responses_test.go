@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,8 +11,10 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"os"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -29,37 +32,80 @@ type shardRequest struct {
 	body         any
 }
 
-// The same requests get the same responses from two shards, at any node, as from a cluster without shards.
+// Small thresholds hide each other: a request that finds few documents is never divided, for example. So each profile
+// lowers only some of those that decide about steps. All of them lower the sizes of batches.
+const (
+	smallBatches = "upload.batch_documents=set(3),facts.batch_operations=set(2),batch.result_bytes=set(100)," +
+		"staging.above_bytes=set(700)"
+	smallSteps = smallBatches + ",step.work_ns=set(250000),qdrant.batch_points=set(12)"
+)
+
+// writeProfiles have the thresholds of the two shards, as rules of package failpoint.
+var writeProfiles = []struct {
+	name, thresholds string
+	// sameLimits is set if every response is the same as with the real thresholds.
+	sameLimits bool
+}{
+	{name: "small steps", thresholds: smallSteps, sameLimits: true},
+	{name: "no time for a second step", thresholds: smallSteps + ",step.margin_ns=set(3600000000000)"},
+	{name: "few found documents", thresholds: smallBatches + ",found.documents=set(4),qdrant.batch_points=set(5)"},
+	{name: "little memory", thresholds: smallBatches + ",entry.memory_bytes=set(150000),qdrant.batch_points=set(3)"},
+}
+
+// The same requests get the same responses from two shards, at any node, as from a cluster without shards. The two
+// shards have small thresholds, so they need several commands for many requests, and some of those commands fail.
+//
+// SHARDS_SEED chooses other requests, and SHARDS_CALLS how many writes each profile gets.
 //
 //test:shards
 func TestTwoShardsRespondLikeOne(t *testing.T) {
 	t.Parallel()
-	one := startShard(t, io.Discard, "n1")
-	log := &lockedBuffer{}
-	first := startShard(t, log, "n1")
-	two := []string{first, startShard(t, io.Discard, "n2", "--shard", "b", "--bootstrap-expect", "1", "--join", first)}
-	proctest.Eventually(t, "both shards have their slots", func() error {
-		log.mu.Lock()
-		defer log.mu.Unlock()
-		if !strings.Contains(log.String(), "all documents have moved") {
-			return errNotYet
-		}
-		return nil
+	seed, seedErr := strconv.ParseUint(cmp.Or(os.Getenv("SHARDS_SEED"), "1"), 10, 64)
+	calls, callsErr := strconv.Atoi(cmp.Or(os.Getenv("SHARDS_CALLS"), "400"))
+	if err := errors.Join(seedErr, callsErr); err != nil {
+		t.Fatal(err)
+	}
+	for i, profile := range writeProfiles {
+		t.Run(profile.name, func(t *testing.T) {
+			t.Logf("SHARDS_SEED=%d", seed)
+			random := rand.New(rand.NewPCG(seed, 2+uint64(i)))
+			one := &comparedCluster{t: t, bases: proctest.URLs(proctest.Start(t, proctest.Options{Nodes: 1}).Nodes)}
+			two := startComparedShards(t, profile.thresholds)
+			if profile.sameLimits {
+				compareResponses(t, random, one.bases[0], two.bases)
+			}
+			one.createTokens()
+			two.createTokens()
+			compareWrites(t, random, calls, one, two)
+		})
+	}
+}
+
+// startComparedShards starts two shards of one node each, with these rules of package failpoint.
+func startComparedShards(t *testing.T, thresholds string) *comparedCluster {
+	c := proctest.Start(t, proctest.Options{
+		Nodes:   1,
+		Tags:    []string{"failpoints"},
+		NodeEnv: func(*proctest.Node) []string { return []string{"SNIPDB_FAILPOINTS=" + thresholds} },
 	})
-	for _, base := range two {
+	nodes := append([]*proctest.Node{c.Nodes[0]}, c.AddShard("b", 1)...)
+	for _, n := range nodes {
 		proctest.Eventually(t, "the newest format level", func() error {
-			var status wire.Status
-			response, err := sendTo(t, base, "", shardRequest{http.MethodGet, "/v1/cluster/status", nil})
-			if err == nil && (response.JSON(&status) != nil || status.FormatLevel != storage.NewestLevel) {
+			status, err := n.Status()
+			if err == nil && status.FormatLevel != storage.NewestLevel {
 				return errNotYet
 			}
 			return err
 		})
 	}
+	return &comparedCluster{t: t, bases: proctest.URLs(nodes), nodes: nodes}
+}
+
+// compareResponses sends random reads and writes to both clusters, and compares the whole responses.
+func compareResponses(t *testing.T, random *rand.Rand, one string, two []string) {
 	for _, base := range []string{one, two[1]} {
 		nodetest.Request(t, http.MethodPut, base+ownedCollection, `{"ids":"per_owner"}`)
 	}
-	random := rand.New(rand.NewPCG(1, 2))
 	for i, wrong := 0, 0; i < 500 && wrong < 5; i++ {
 		r, node := randomRequest(random), random.IntN(2)
 		if i%3 == 0 {
@@ -79,23 +125,31 @@ func TestTwoShardsRespondLikeOne(t *testing.T) {
 				i, node, r.method, r.path, r.body, got.Status, got.Body, want.Status, want.Body)
 		}
 	}
+}
 
+// createTokens creates an administrator's token, and one for each of the comparedOwners.
+func (c *comparedCluster) createTokens() {
+	create := func(base, with string, token map[string]any) string {
+		response, err := sendTo(c.t, base, with, shardRequest{http.MethodPost, "/v1/tokens", token})
+		var made wire.Token
+		if err != nil || response.Status != http.StatusCreated || response.JSON(&made) != nil {
+			c.t.Fatalf("%v, %+v", err, response)
+		}
+		return made.Token
+	}
+	admin := create(c.bases[len(c.bases)-1], "", map[string]any{"role": "admin"})
 	// As soon as a token is created at one node, all nodes accept it and require a token.
-	response, err := sendTo(t, two[1], "", shardRequest{http.MethodPost, "/v1/tokens", map[string]any{"role": "write"}})
-	if err != nil || response.Status != http.StatusCreated {
-		t.Fatalf("%v, %+v", err, response)
-	}
-	var made wire.Token
-	if err := response.JSON(&made); err != nil {
-		t.Fatal(err)
-	}
 	for i := range 20 {
 		r := shardRequest{http.MethodPut, fmt.Sprintf("%s/t%d", docs, i), map[string]any{"content": "x"}}
-		for token, want := range map[string]int{made.Token: http.StatusCreated, "": http.StatusUnauthorized} {
-			if response, err := sendTo(t, two[i%2], token, r); err != nil || response.Status != want {
-				t.Fatalf("%v, %+v, want status %d", err, response, want)
+		for token, want := range map[string]int{admin: http.StatusCreated, "": http.StatusUnauthorized} {
+			if response, err := sendTo(c.t, c.bases[i%len(c.bases)], token, r); err != nil || response.Status != want {
+				c.t.Fatalf("%v, %+v, want status %d", err, response, want)
 			}
 		}
+	}
+	c.tokens = map[wire.Owner]string{{}: admin}
+	for _, owner := range comparedOwners {
+		c.tokens[owner] = create(c.bases[0], admin, map[string]any{"role": "write", "owner": owner})
 	}
 }
 
@@ -116,14 +170,16 @@ func startShard(t *testing.T, log io.Writer, id string, args ...string) (base st
 	return base
 }
 
-func sendTo(t *testing.T, base, token string, r shardRequest) (*proctest.Answer, error) {
+// sendTo sends a request. A body of bytes is sent as it is, and any other as JSON. header has names and values in turn.
+func sendTo(t *testing.T, base, token string, r shardRequest, header ...string) (*proctest.Answer, error) {
 	t.Helper()
-	body, err := json.Marshal(r.body)
-	if err != nil {
-		return nil, err
-	}
-	if r.body == nil {
-		body = nil
+	body, isBytes := r.body.([]byte)
+	if !isBytes && r.body != nil {
+		encoded, err := json.Marshal(r.body)
+		if err != nil {
+			return nil, err
+		}
+		body = encoded
 	}
 	request, err := http.NewRequestWithContext(t.Context(), r.method, base+r.path, bytes.NewReader(body))
 	if err != nil {
@@ -133,6 +189,9 @@ func sendTo(t *testing.T, base, token string, r shardRequest) (*proctest.Answer,
 	request.Header.Set(wire.HeaderTimeout, "30s")
 	if token != "" {
 		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	for pair := range slices.Chunk(header, 2) {
+		request.Header.Set(pair[0], pair[1])
 	}
 	raw, err := http.DefaultClient.Do(request)
 	if err != nil {

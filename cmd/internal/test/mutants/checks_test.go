@@ -72,6 +72,18 @@ func crashRow(name, test, all, row string, by []string) check {
 	}
 }
 
+// comparison is the comparison of two shards that have small thresholds with one shard.
+func comparison(by ...string) check {
+	return check{
+		name:      "comparison of two shards with one",
+		pkg:       "cmd/internal/test/e2e",
+		run:       "^TestTwoShardsRespondLikeOne$",
+		processes: true,
+		failed:    failedInCrash, // which reports its violations in the same form
+		by:        by,
+	}
+}
+
 // unit is a set of unit tests of a package. Each test is a checker.
 func unit(pkg, tests string) check {
 	return check{name: pkg + " " + tests, pkg: pkg, run: "^(" + tests + ")", failed: failedTests}

@@ -292,6 +292,18 @@ var mutants = []mutant{
 		},
 	},
 	{
+		name:   "steps.refusal_denied",
+		breaks: "a request whose later step is refused fails, so that its retry says not_applied",
+		edits: []edit{
+			replace("httpapi/internal/write/steps.go",
+				"if refused && s.changed > 0 {", "if refused && s.changed > 0 && !reached() {"),
+		},
+		checks: []check{
+			comparison("not_applied"),
+			unit("httpapi", "TestARefusedStepEndsTheRequestWithItsCount"),
+		},
+	},
+	{
 		name:   "ack.results_mixed",
 		breaks: "the commands of one entry get each other's results",
 		edits: []edit{

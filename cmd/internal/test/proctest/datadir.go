@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"time"
 )
 
 // Arm sets the failpoints of a node, running or not; "" disarms it. The rules
@@ -17,6 +18,10 @@ func (n *Node) Arm(rules string) {
 	// Disarming leaves an empty file: a running node keeps the rules of a file
 	// that is gone. The rename makes the change atomic.
 	err := os.WriteFile(n.pointsFile()+".new", []byte(rules), 0o600)
+	if err == nil {
+		// The node notices new rules by the file's time. The kernel's own times advance only every few milliseconds.
+		err = os.Chtimes(n.pointsFile()+".new", time.Time{}, time.Now())
+	}
 	if err == nil {
 		err = os.Rename(n.pointsFile()+".new", n.pointsFile())
 	}
