@@ -205,7 +205,8 @@ func (e *episode) selection() (query url.Values, owner wire.Owner) {
 		owner = e.owner()
 		query = ownerQuery(owner)
 	}
-	query.Set(wire.ParamFilter, choose(e, `{"kind":"a"}`, `{"n":{"$gte":3}}`, `{"n":{"$lt":3}}`, `{"note":{"$exists":false}}`))
+	filter := choose(e, `{"kind":"a"}`, `{"n":{"$gte":3}}`, `{"n":{"$lt":3}}`, `{"note":{"$exists":false}}`)
+	query.Set(wire.ParamFilter, filter)
 	return query, owner
 }
 
@@ -254,8 +255,9 @@ func (e *episode) history() (calls []*writeCall) {
 	prefix := fmt.Sprintf("fact%d.", e.Uint32())
 	// The first version replaces an ordinary document, which forget lists as current again.
 	replaced := e.id(owner, prefix, 100)
-	calls = append(calls, e.call(http.MethodPut, e.path()+"/docs/"+replaced, object{"owner": owner, "content": "x"}, owner))
-	calls[0].keyed = true
+	put := e.call(http.MethodPut, e.path()+"/docs/"+replaced, object{"owner": owner, "content": "x"}, owner)
+	put.keyed = true
+	calls = append(calls, put)
 	var ids []string
 	for version := range 3 + e.IntN(4) {
 		id := e.id(owner, prefix, version)
