@@ -237,6 +237,7 @@ func (n *node) tryOpen() error {
 		Logger:       log,
 		MeterRead:    n.meterRead,
 		orphanAfter:  n.orphanAfter, lockTimeout: n.lockTimeout, pollInterval: n.pollInterval, staleAfter: n.staleAfter,
+		stuckPause: time.Millisecond,
 		maxSilence: time.Minute, // a busy machine may stall all nodes of this process for seconds
 	})
 	if err != nil {

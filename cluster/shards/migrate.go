@@ -131,6 +131,8 @@ type scan struct {
 	// stuck is the error of a document that is too large to move. The scan pauses for it until stuckUntil.
 	stuck      error
 	stuckUntil time.Time
+	// lastCopy is the large document that was staged last. See migrate_staging.go.
+	lastCopy stagedCopy
 }
 
 // stepSize returns the size of the next step in bytes. Each conflict divides it by four, because fewer documents are
@@ -140,16 +142,16 @@ func (pass *scan) stepSize() int { return stepBytes >> (2 * (pass.conflicts % 4)
 
 // tooCostly handles a step that a shard has refused for its memory, and returns the error to report. The next step is
 // smaller. If this one was a single document, the migration can't go on until the operator acts, so it is tried again
-// only now and then: each attempt stages the whole document.
-func (pass *scan) tooCostly(step *Step, err error) error {
-	documents := step.Here.GetMoveHere().GetDocuments()
-	if len(documents) != 1 {
+// only after a pause.
+func (pass *scan) tooCostly(step *Step, err error, pause time.Duration) error {
+	moved := step.onlyDocument()
+	if moved == nil {
 		pass.conflicts++
 		return err
 	}
-	pass.stuckUntil = time.Now().Add(stuckPause)
+	pass.stuckUntil = time.Now().Add(pause)
 	pass.stuck = fmt.Errorf("document %s of collection %q %w; divide or delete it, or raise --memory-limit in shard %s",
-		snippet.QuoteDocument(documents[0].GetDocument().GetId()), step.Here.GetCollection(), errTooLargeToMove,
+		snippet.QuoteDocument(moved.GetDocument().GetId()), step.Here.GetCollection(), errTooLargeToMove,
 		step.Shard)
 	return pass.stuck
 }
@@ -306,9 +308,9 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end b
 	pass.pastDuplicates = false
 	duplicates := 0
 	for _, step := range steps {
-		present, done, err := mg.transfer(ctx, &step)
-		if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly {
-			return false, pass.tooCostly(&step, err)
+		present, done, err := mg.transfer(ctx, pass, &step)
+		if isTooCostly(err) {
+			return false, pass.tooCostly(&step, err, mg.o.stuckPause)
 		}
 		if err != nil {
 			return false, fmt.Errorf("to shard %s: %w", step.Shard, err)
@@ -323,6 +325,7 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end b
 		mg.bytes.Add(uint64(step.Bytes))
 	}
 	mg.waitsFor.Store(nil)
+	pass.lastCopy = stagedCopy{}
 	pass.after = next
 	pass.conflicts = 0
 	pass.pastDuplicates = duplicates == 0 && len(steps) > 0
@@ -331,16 +334,9 @@ func (mg *migrator) migrateStep(ctx context.Context, g Group, pass *scan) (end b
 
 // transfer runs one step as a transaction whose commit-record shard is the target. present counts the documents and id
 // index entries that the target had already. done is false if the step met a write conflict and moved nothing.
-func (mg *migrator) transfer(ctx context.Context, step *Step) (present int, done bool, err error) {
-	if step.Stage != nil && step.Shard != "" {
-		for c, err := range step.Stage {
-			if err == nil {
-				_, err = mg.client.proposeApplied(ctx, step.Shard, c)
-			}
-			if err != nil {
-				return 0, false, err
-			}
-		}
+func (mg *migrator) transfer(ctx context.Context, pass *scan, step *Step) (present int, done bool, err error) {
+	if err := mg.stage(ctx, pass, step); err != nil {
+		return 0, false, err
 	}
 	if step.Here == nil {
 		return 0, true, nil

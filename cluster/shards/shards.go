@@ -54,7 +54,7 @@ type Options struct {
 	Now func() time.Time
 
 	// These override the constants of the same names in tests; 0 keeps the constant.
-	orphanAfter, lockTimeout, pollInterval, staleAfter, maxSilence time.Duration
+	orphanAfter, lockTimeout, pollInterval, staleAfter, maxSilence, stuckPause time.Duration
 }
 
 // State is what this package reads from the local replica of the shard's state machine. The methods don't wait for
@@ -191,6 +191,7 @@ func Open(ctx context.Context, o Options) (*Shards, error) {
 	o.pollInterval = cmp.Or(o.pollInterval, pollInterval)
 	o.staleAfter = cmp.Or(o.staleAfter, staleAfter)
 	o.maxSilence = cmp.Or(o.maxSilence, maxSilence)
+	o.stuckPause = cmp.Or(o.stuckPause, stuckPause)
 	s := assemble(o)
 	if err := o.Endpoint.Open(membership{s.catalog}); err != nil {
 		return nil, err

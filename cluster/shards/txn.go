@@ -149,7 +149,7 @@ func (tx *transactions) coordinate(
 		}
 	}
 	conflict, err := tx.prepare(ctx, w, c, t, commit, mutations, shardOfOp, abandoned)
-	if _, tooCostly := errors.AsType[*contract.CostError](err); tooCostly && c.GetIdempotency() != nil {
+	if isTooCostly(err) && c.GetIdempotency() != nil {
 		tx.completeTxn(ctx, t, 0)
 		return tx.replayOnly(ctx, w, c, t.commitShard, commit, err)
 	}
@@ -220,6 +220,24 @@ func (tx *transactions) replayOnly(
 		return nil, tooCostly
 	}
 	return r, nil
+}
+
+// dryRun returns the error with which a shard's leader would refuse to propose a Commit of a mutation, or nil. Nothing
+// is applied, because the transaction is aborted first.
+func (tx *transactions) dryRun(ctx context.Context, shard string, m *command.Mutation) error {
+	commit := &command.Commit{Id: uuid.NewString(), Operations: []*command.TxnOperation{{Mutation: m}}}
+	if _, err := tx.resolve(ctx, shard, commit.GetId()); err != nil {
+		return err
+	}
+	c := &command.Command{Op: &command.Command_Commit{Commit: commit}}
+	_, err := tx.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, c)
+	return err
+}
+
+// isTooCostly reports whether a leader has refused a command for what it would take to apply it.
+func isTooCostly(err error) bool {
+	_, ok := errors.AsType[*contract.CostError](err)
+	return ok
 }
 
 // prepare is phase one. It sends each participant its part in parallel, and copies the results and the log positions
