@@ -139,7 +139,7 @@ func (r *importRun) isOutdated(ctx context.Context, doc *wire.DocumentInput, s w
 	case settings.Embedder == "":
 		return false, nil
 	}
-	made, err := r.embedSample(ctx, doc.Title, s.Content)
+	made, err := r.embedSample(ctx, doc, s.Content)
 	if err != nil || made == nil {
 		return false, err
 	}
@@ -167,9 +167,10 @@ func (r *importRun) compareSample(model string, exported, made []float32) (isOut
 	return false
 }
 
-// embedSample returns the vector that the collection's embedder makes of a text, or nil if there is no embedder. The
-// sample has no owner, so no tenant sees it, and no quota counts it.
-func (r *importRun) embedSample(ctx context.Context, title, text string) ([]float32, error) {
+// embedSample returns the vector that the collection's embedder makes of a text of doc, or nil if there is no embedder.
+// The sample has the metadata of doc, so that a filter that hides doc hides the sample too. It has no owner, so no
+// tenant sees it, and no quota counts it.
+func (r *importRun) embedSample(ctx context.Context, doc *wire.DocumentInput, text string) ([]float32, error) {
 	id := samplePrefix + rand.Text()
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sampleDeleteTimeout)
@@ -177,7 +178,8 @@ func (r *importRun) embedSample(ctx context.Context, title, text string) ([]floa
 		_, _ = r.cl.DeleteDocument(ctx, r.name, id) // after a failure, the sample expires
 	}()
 	sample := wire.DocumentInput{
-		Title:     title,
+		Title:     doc.Title,
+		Metadata:  doc.Metadata,
 		Snippets:  []wire.SnippetInput{{Content: text}},
 		ExpiresAt: &wire.Time{Time: time.Now().Add(sampleLifetime)},
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -64,16 +65,56 @@ func serveWithModel(t *testing.T, model http.Handler) (base string) {
 }
 
 // embeddedCollection waits until all texts of a collection have vectors.
-func embeddedCollection(t *testing.T, url string) (c wire.Collection) {
+func embeddedCollection(t *testing.T, collection string) (c wire.Collection) {
 	t.Helper()
 	proctest.Eventually(t, "all texts have vectors", func() error {
-		c = nodetest.Decode[wire.Collection](t, nodetest.Request(t, "GET", url, ""))
+		c = nodetest.Decode[wire.Collection](t, nodetest.Request(t, "GET", collection, ""))
 		if c.Embedded != c.Snippets {
 			return fmt.Errorf("%d of %d have one", c.Embedded, c.Snippets)
 		}
 		return nil
 	})
 	return c
+}
+
+// The sample exists at least until the model has answered, so the test lists the documents while the model is asked.
+func TestAFilterThatHidesADocumentHidesItsSample(t *testing.T) {
+	t.Parallel()
+	var model tunedModel
+	var onRequest atomic.Pointer[func()]
+	base := serveWithModel(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if look := onRequest.Swap(nil); look != nil {
+			(*look)()
+		}
+		model.ServeHTTP(w, r)
+	}))
+	original := base + "/v1/collections/original"
+	nodetest.Request(t, "PUT", original+"/docs/a", `{"content":"a salary","metadata":{"confidential":true}}`)
+	embeddedCollection(t, original)
+	f := newFolder(t, base, "copy", filepath.Join(t.TempDir(), "past.ndjson"))
+	if err := os.WriteFile(f.Dir, nodetest.Request(t, "GET", original+"/export", ""), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	listed := make(chan [2]string, 1)
+	onRequest.Store(new(func() {
+		list := func(filter string) string {
+			_, body := nodetest.Send(t, "GET", f.URL()+"/docs?filter="+url.QueryEscape(filter), "")
+			return string(body)
+		}
+		listed <- [2]string{list(`{"confidential":true}`), list(`{"confidential":{"$ne":true}}`)}
+	}))
+	j, _ := newJob(f, new(output), nil)
+	if _, err := j.Import(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case lists := <-listed:
+		if !strings.Contains(lists[0], "_import-sample-") || !strings.Contains(lists[1], `"items":[]`) {
+			t.Errorf("confidential: %s\nnot confidential: %s", lists[0], lists[1])
+		}
+	default:
+		t.Error("the model got no sample")
+	}
 }
 
 func TestAnImportComparesOneTextWithTheModel(t *testing.T) {
