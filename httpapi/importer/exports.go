@@ -63,6 +63,7 @@ func (in *input) topRecords(raw jsontext.Value, around record) []record {
 // inherit from the enclosing record, and as its own id the one that the file gives the value.
 func (in *input) records(raw jsontext.Value, around record, depth int) []record {
 	rec := record{title: around.title, partOf: around.partOf, created: around.created, nested: depth > 0}
+	rec.unreadCreated = around.unreadCreated
 	rec.optional = around.title != "" || around.partOf != ""
 	givenID := around.id
 	around.id = ""
@@ -104,6 +105,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		if native.doc.CreatedAt == nil && !around.created.IsZero() {
 			native.doc.CreatedAt = &wire.Time{Time: around.created}
 		}
+		native.unreadCreated = around.unreadCreated
 		return []record{*native}
 	}
 	f, err := jsonFields(raw)
@@ -164,7 +166,8 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			around.partOf = cmp.Or(rec.id, around.partOf)
 		}
 		if isChat || rec.speaker != "" {
-			around.created = cmp.Or(f.created(in.Dates), around.created)
+			around.created = cmp.Or(f.created(in.Dates).at, around.created)
+			around.unreadCreated = cmp.Or(f.unreadTime(), around.unreadCreated)
 		}
 		around.speaker = rec.speaker
 		if inner := in.inside(f, around, depth); len(inner) > 0 {

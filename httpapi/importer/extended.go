@@ -60,6 +60,11 @@ func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, de
 	doc.Snippets = snippets
 	doc.ID = cmp.Or(doc.ID, f["id"].plain()) // the id may be a number
 	delete(members, "id")
+	timeKey := f.find([]string{"createdat"}, func(v value) bool { return v.isMeantAsTime("createdat") })
+	if timeKey != "" && doc.CreatedAt == nil {
+		in.Warn(fmt.Sprintf(`created_at is the time of the import, because the key %.60q beside "snippets" doesn't `+
+			"have the form 2024-01-31T09:30:00Z", timeKey))
+	}
 	exported := isExport && depth == 0
 	if exported && doc.SavedAt == nil && in.SavedAt != nil {
 		doc.SavedAt = in.SavedAt(doc.ID, doc.Owner)

@@ -106,25 +106,36 @@ func saidBy(speaker string, snippets []string) []string {
 	return snippets
 }
 
-// created returns when a record was written, or the zero time. dates is Options.Dates.
-func (f fields) created(dates string) time.Time {
+// createdTime is when a record was written.
+type createdTime struct {
+	at time.Time // zero if no field has a time that can be read
+	// unreadClock names the field with the time of day, if that can't be read, so that at has only the day.
+	unreadClock string
+}
+
+// created returns when a record was written. dates is Options.Dates.
+func (f fields) created(dates string) createdTime {
 	name := f.find(timeNames, func(v value) bool {
 		_, ok := v.time(dates)
 		return ok
 	})
 	if name == "" {
-		return time.Time{}
+		return createdTime{}
 	}
 	at, _ := f[name].time(dates)
 	// The time of day may have a field of its own.
 	if clock := f.find([]string{"time"}, isScalar); clock != "" && at.Equal(at.Truncate(24*time.Hour)) {
 		for _, layout := range []string{"15:04", time.TimeOnly, "3:04 PM", "3:04:05 PM"} {
 			if t, err := time.Parse(layout, f[clock].text); err == nil {
-				return time.Date(at.Year(), at.Month(), at.Day(), t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
+				at = time.Date(at.Year(), at.Month(), at.Day(), t.Hour(), t.Minute(), t.Second(), 0, time.UTC)
+				return createdTime{at: at}
 			}
 		}
+		if clockLike.MatchString(f[clock].text) {
+			return createdTime{at: at, unreadClock: clock}
+		}
 	}
-	return at
+	return createdTime{at: at}
 }
 
 // time parses a value as the time at which something was written. It rejects a time in the future, which would make all

@@ -94,6 +94,8 @@ type record struct {
 	speaker, speakerField string
 	// created is the time of the enclosing record, for a record without a time of its own.
 	created time.Time
+	// unreadCreated names the enclosing record's field whose time can't be read.
+	unreadCreated string
 	// leftOutAs is set for a message that was discarded or is repeated, to its name in Source.LeftOut.
 	leftOutAs string
 	// branches has the ids of the discarded messages that are nested in this record.
@@ -326,6 +328,9 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	switch {
 	case rec.doc != nil:
 		doc = in.splitContent(rec)
+		if doc.CreatedAt == nil {
+			in.noteUnreadTime(rec, createdTime{})
+		}
 		if in.DropVectors {
 			in.dropVectors(doc.Snippets)
 		}
@@ -343,11 +348,6 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	}
 	doc.Owner = owner
 	doc.Title = cutTitle(rec.title)
-	if !rec.isFile {
-		if at := cmp.Or(rec.fields.created(in.Dates), rec.created); !at.IsZero() {
-			doc.CreatedAt = &wire.Time{Time: at}
-		}
-	}
 	// A database row may have no text, only a vector or empty JSON. Its id then serves as its text. Failing the row
 	// instead would keep every sync from deleting the file's stale documents.
 	isTableRow := rec.vector != nil || rec.typed && rec.columns != nil
@@ -379,6 +379,13 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	}
 	if err := errors.Join(in.checkText(rec.text), in.checkText(doc.Title)); err != nil {
 		return doc, err
+	}
+	if !rec.isFile {
+		own := rec.fields.created(in.Dates)
+		if at := cmp.Or(own.at, rec.created); !at.IsZero() {
+			doc.CreatedAt = &wire.Time{Time: at}
+		}
+		in.noteUnreadTime(rec, own)
 	}
 	if rec.partOf != "" {
 		rec.fields["part_of"] = value{text: rec.partOf}

@@ -24,8 +24,13 @@ func (r Remarks) LeaveOut(what string, n int) {
 }
 
 // Note counts a decision that the user may want to know of. text is a sentence.
-func (r Remarks) Note(text string) {
-	hasRoom := len(r.Notes) < maxNotes || r.Notes[text] > 0
+func (r Remarks) Note(text string) { r.note(text, maxNotes) }
+
+// Warn is Note for a value that the importer has replaced. Other notes can't crowd it out.
+func (r Remarks) Warn(text string) { r.note(text, 2*maxNotes) }
+
+func (r Remarks) note(text string, limit int) {
+	hasRoom := len(r.Notes) < limit || r.Notes[text] > 0
 	if r.Notes != nil && hasRoom {
 		r.Notes[text]++
 	}
