@@ -96,17 +96,17 @@ func (x *exchange) authenticate() error {
 	return err
 }
 
-// awaitTokens waits until this node knows all tokens that have been created.
-func (x *exchange) awaitTokens() error {
-	ctx, cancel := context.WithTimeout(x.ctx(), authWait)
+// awaitTokens waits until this node knows of all tokens that have been created or revoked.
+func (c *call) awaitTokens() error {
+	ctx, cancel := context.WithTimeout(c.ctx(), authWait)
 	defer cancel()
 	newest := contract.Consistency{Level: contract.Linearizable}
-	v, _, err := x.s.backend.View(ctx, newest)
+	v, _, err := c.s.backend.View(ctx, newest)
 	if err != nil {
 		return query.Waited(newest, err)
 	}
 	v.Close()
-	if err := x.s.backend.RefreshTokens(ctx); err != nil { // the view covers only the tokens of this node's shard
+	if err := c.s.backend.RefreshTokens(ctx); err != nil { // the view covers only the tokens of this node's shard
 		return query.Waited(newest, err)
 	}
 	return nil

@@ -4,7 +4,9 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +106,30 @@ func listTokens(c *call, _ View) (*reply, error) {
 func revokeToken(c *call) (*reply, error) {
 	op := &command.Command_RevokeToken{RevokeToken: &command.RevokeToken{Id: c.id}}
 	_, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op})
+	refusal, isRefused := errors.AsType[*apierr.Error](err)
+	switch {
+	case err == nil && c.isOpenWithout(c.id):
+		c.g.Writer.Header().Set(wire.HeaderWarning, "that was the last token, so "+openWarning)
+	case isRefused && refusal.Code == wire.CodeNotFound && c.isOpenWithout(c.id):
+		// This may be a retry whose first response was lost. It isn't replayed, because its idempotency key belonged to
+		// the token. Clients show the warning header only after a success.
+		refusal.Detail += ". The cluster has no tokens, so " + openWarning
+	}
 	return &reply{status: http.StatusNoContent}, err
+}
+
+const openWarning = "authentication is off: everybody who can connect is an administrator, even with a revoked " +
+	"token. To turn it on, run `snipctl token create --role admin`. To keep it on, start the nodes with " +
+	"--root-token-file"
+
+// isOpenWithout reports whether this node needs no authentication now that a token is revoked. It is called after the
+// revocation, because each of two concurrent revocations would see the other's token before.
+func (c *call) isOpenWithout(revoked string) bool {
+	if c.s.opts.secured() {
+		return false
+	}
+	_ = c.awaitTokens() // after a failure, the node goes by the tokens that it knows, which may include the revoked one
+	return !slices.ContainsFunc(c.s.backend.Tokens(), func(t *command.Token) bool { return t.GetId() != revoked })
 }
 
 func renderToken(t *command.Token) wire.Token {

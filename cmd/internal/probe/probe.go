@@ -27,6 +27,7 @@ const (
 	NextStart    = "next start"
 	ModelServer  = "model server"
 	Vectors      = "stored vectors"
+	Access       = "authentication"
 	Token        = "token" // observed by package httpapi, which sees the requests
 )
 

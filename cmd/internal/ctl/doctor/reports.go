@@ -69,6 +69,12 @@ var rules = map[string]rule{
 		advice: "Certificates of every CA in a node's ca.crt work there. Finish \"Replace the CA\" in the manual's " +
 			"SECURITY.md, and copy the files of each step to all nodes.",
 	},
+	probe.Access: {
+		verdict: Warn,
+		fine:    "tokens protect the nodes that listen beyond loopback",
+		advice: "Unless you trust all who can reach these nodes, restart them with --root-token-file, or run " +
+			"`snipctl token create --role admin`.",
+	},
 	probe.Token: {
 		verdict: Warn,
 		fine:    "none in use is about to expire",

@@ -23,6 +23,7 @@ func TestCompare(t *testing.T) {
 		"other subjects":   {probe.Setting, seen{Value: "a"}, seen{Subject: "x", Value: "b"}, OK, "agree"},
 		"an error":         {probe.BackupStore, seen{Value: "a"}, seen{Error: "denied"}, Fail, "denied"},
 		"a slow store":     {probe.BackupStore, seen{}, seen{Error: "late", TimedOut: true}, Warn, "late"},
+		"an open node":     {probe.Access, seen{}, seen{Error: "it is off"}, Warn, "it is off"},
 		"a later probe":    {"new", seen{}, seen{Error: "bad"}, Warn, "bad"},
 		"a stopped peer":   {probe.RaftPort, seen{Peer: "up"}, seen{Peer: "down", Error: "refused"}, OK, "reach"},
 		"dropped packets": {

@@ -24,6 +24,7 @@ func (s *server) startUpkeep() (stop func()) {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.keepReclaiming(ctx) })
 	loops.Go(func() { s.watchForDamage(ctx) })
+	loops.Go(func() { s.watchAccess(ctx) })
 	return func() {
 		cancel()
 		loops.Wait()

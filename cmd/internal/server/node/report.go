@@ -43,6 +43,7 @@ func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report
 		r.folderProbes(),
 		r.modelProbes(),
 		r.s.authorityProbes(),
+		r.s.config.accessProbes(r.s.hasTokens),
 		r.s.config.probes(),
 	)
 	probes = slices.DeleteFunc(probes, func(p probe.Probe) bool { return only != "" && p.Name != only })

@@ -12,6 +12,7 @@
 //     reports nodes whose embedders differ.
 //   - budget.go divides the memory limit, and package memory keeps the process within it.
 //   - report.go and report_settings.go have the probes whose results snipctl doctor compares.
+//   - access.go reports that the node needs no authentication.
 //   - reclaim.go frees the disk space of deleted data, and metrics.go exports the statistics of the process and of
 //     storage.
 package node

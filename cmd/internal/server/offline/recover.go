@@ -96,6 +96,9 @@ func recoverNode(path string, f nodeFlags, dryRun, accept bool, output, warnings
 		Out:            output,
 		Logger:         logger,
 	}, parts)
+	if err == nil && !dryRun { // the first token may have been among the writes that are lost
+		f.warnIfOpen(warnings, node.fsm)
+	}
 	return errors.Join(err, node.close())
 }
 

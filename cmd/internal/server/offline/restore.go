@@ -234,6 +234,9 @@ func (f *restoreFlags) writeNode(
 		fmt.Fprintln(report, "Tokens that were revoked after this state work again: "+
 			"look at `snipctl token list`, and revoke them again")
 	}
+	f.warnIfOpen(report, node.fsm)
+	fmt.Fprintln(report, "Restart any `snipctl import --watch`: "+
+		"it doesn't notice that documents have gone back to an older version")
 	if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard
 		f.printPruneStep(report, found.ClusterID)
 	}

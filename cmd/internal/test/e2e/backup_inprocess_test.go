@@ -304,6 +304,8 @@ func TestBackupPage(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	wantText(t, string(out), "Tokens that were revoked after this state work again")
+	wantText(t, string(out), "This state has no tokens")
+	wantText(t, string(out), "Restart any `snipctl import --watch`")
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
