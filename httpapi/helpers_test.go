@@ -45,6 +45,7 @@ func startNode(tb testing.TB, change func(*settings)) *node {
 	tb.Helper()
 	o := newSettings(Options{Parser: parser.NewPool(parser.Options{Command: []string{os.Args[0], parseArgument}})})
 	o.DefaultTimeout, o.ImportIdle = 5*time.Second, 5*time.Second
+	o.DrainTime = time.Millisecond
 	if change != nil {
 		change(&o)
 	}

@@ -84,6 +84,8 @@ type Options struct {
 	// requests. If it is nil, the memory is assumed to be available.
 	HasMemory func(bytes int64) bool
 
+	// DrainTime is how long Shutdown waits for one more request on each open connection. Default 1 s.
+	DrainTime time.Duration
 	// MaxFiles is how many files the process may open. Client connections take at most half of them, because the
 	// database and the connections between nodes need some too. 0: no limit.
 	MaxFiles int
@@ -151,6 +153,7 @@ func newSettings(o Options) settings {
 		o.Parser = parser.NewPool(parser.Options{})
 	}
 	o.SlowRequest = cmp.Or(o.SlowRequest, time.Second)
+	o.DrainTime = cmp.Or(o.DrainTime, time.Second)
 	o.WriteConcurrency = cmp.Or(o.WriteConcurrency, 1024)
 	o.BodyMemory = cmp.Or(o.BodyMemory, 256<<20)
 	o.MemoryLimit = cmp.Or(o.MemoryLimit, 4<<30)

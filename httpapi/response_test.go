@@ -104,20 +104,37 @@ func TestAnImportWaitsUntilANewLeaderIsReady(t *testing.T) {
 		"Content-Type", wire.TypeNDJSON)
 }
 
-// A load balancer has passed the connection on, and the request follows only after the node has begun to stop.
-//
-//test:timed
-func TestAStoppingNodeAnswersTheFirstRequestOfAConnection(t *testing.T) {
-	n := startNode(t, nil)
+// A load balancer has passed the connection on, and a request follows only after the node has begun to stop.
+func TestAStoppingNodeAnswersOneMoreRequestOnEachConnection(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.DrainTime = time.Hour })
 	addr := strings.TrimPrefix(n.url, "http://")
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
+	dial := func() net.Conn {
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		return conn
 	}
-	defer conn.Close()
-	n.want(t, http.StatusOK, nil, http.MethodGet, "/livez", "") // connections are accepted in their order
+	get := func(conn net.Conn) (closes bool) {
+		fmt.Fprintf(conn, "GET /livez HTTP/1.1\r\nHost: %s\r\n\r\n", addr)
+		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+		if err != nil || response.StatusCode != http.StatusOK {
+			t.Fatalf("response %v, error %v", response, err)
+		}
+		_ = response.Body.Close()
+		return response.Close
+	}
+	unused, kept := dial(), dial()
+	if get(kept) { // connections are accepted in their order, so the server has both now
+		t.Fatal("a running node closes the connection")
+	}
+
+	ctx, cancel := contextFor(time.Minute)
+	defer cancel()
 	stopped := make(chan error, 1)
-	go func() { stopped <- n.server.transport.Shutdown(t.Context()) }()
+	go func() { stopped <- n.server.transport.Shutdown(ctx) }()
 	for {
 		later, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -125,13 +142,20 @@ func TestAStoppingNodeAnswersTheFirstRequestOfAConnection(t *testing.T) {
 		}
 		_ = later.Close()
 	}
-	fmt.Fprintf(conn, "GET /livez HTTP/1.1\r\nHost: %s\r\n\r\n", addr)
-	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		t.Fatal(err)
+	if !get(unused) || !get(kept) {
+		t.Error("a stopping node keeps a connection open")
 	}
-	_ = response.Body.Close()
-	if err := <-stopped; err != nil || response.StatusCode != http.StatusOK {
-		t.Errorf("status %d; the stop: %v", response.StatusCode, err)
+	if err := <-stopped; err != nil || ctx.Err() != nil {
+		t.Errorf("the stop doesn't end with the last connection: %v", err)
+	}
+}
+
+func TestAnIdleConnectionDelaysAStopOnlyForTheDrainTime(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, http.StatusOK, nil, http.MethodGet, "/livez", "")
+	ctx, cancel := contextFor(time.Minute)
+	defer cancel()
+	if err := n.server.transport.Shutdown(ctx); err != nil || ctx.Err() != nil {
+		t.Errorf("the stop has waited for the connection: %v", err)
 	}
 }

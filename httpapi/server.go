@@ -61,6 +61,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		MaxConnections:      o.MaxConnections,
 		ReservedConnections: o.ReservedConnections,
 		MaxTimeout:          o.MaxTimeout,
+		DrainTime:           o.DrainTime,
 		Logger:              s.log,
 		Metrics:             m.Metrics,
 	})
@@ -116,8 +117,8 @@ func (s *Server) newRouter() *gin.Engine {
 // Serve answers the listener's connections until Shutdown, then returns nil.
 func (s *Server) Serve(l net.Listener) error { return s.transport.Serve(l) }
 
-// Shutdown stops accepting connections, ends imports at their next line, and waits
-// for the requests in progress until ctx ends. Then it cuts them off.
+// Shutdown stops accepting connections, and ends imports at their next line. For Options.DrainTime, it still answers
+// one request on each open connection. It waits for the requests in progress until ctx ends, and then cuts them off.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	defer s.recorder.Close()

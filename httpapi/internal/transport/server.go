@@ -37,8 +37,8 @@ const (
 	// responseGrace is the time that a response has to reach the client after the
 	// request's deadline. A client that doesn't read is cut off then.
 	responseGrace = 30 * time.Second
-	// firstRequestWait is how long a stopping server waits for the first requests of the connections it has accepted.
-	firstRequestWait = time.Second
+	// drainPoll is how often a stopping server checks whether a connection is left.
+	drainPoll = 5 * time.Millisecond
 	// MinRetryAfter is the shortest time after which a refused client should try again.
 	MinRetryAfter = time.Second
 )
@@ -59,8 +59,10 @@ type Options struct {
 	MaxConnections, ReservedConnections int
 	// MaxTimeout is the longest deadline of a request.
 	MaxTimeout time.Duration
-	Logger     *slog.Logger
-	Metrics    *Metrics
+	// DrainTime is how long Shutdown waits for one more request on each open connection.
+	DrainTime time.Duration
+	Logger    *slog.Logger
+	Metrics   *Metrics
 }
 
 // Server accepts connections, and passes their requests to a handler.
@@ -69,8 +71,8 @@ type Server struct {
 	http *http.Server
 	// conns counts the open connections.
 	conns atomic.Int64
-	// unused has the connections that haven't begun a request yet.
-	unused sync.Map
+	// stopping is set once Shutdown has begun.
+	stopping atomic.Bool
 	// stopAccepting is set by Serve. It closes the listener, and waits until Serve has returned.
 	stopAccepting atomic.Pointer[func()]
 	// recent tells whether a single connection has had all recent responses.
@@ -86,7 +88,7 @@ func NewServer(handler http.Handler, o Options) *Server {
 	s := &Server{opts: o, reserved: fair.NewSemaphore(fair.Limits{Reserve: int64(o.ReservedConnections / 2)})}
 	s.longHeaders = make(chan struct{}, LongHeaderSlots)
 	s.http = &http.Server{
-		Handler:           handler,
+		Handler:           s.closeWhileStopping(handler),
 		ReadHeaderTimeout: readHeaderTimeout,
 		// These deadlines are for the header. Later ones are set by SetDeadlines.
 		ReadTimeout:    o.MaxTimeout + responseGrace,
@@ -127,16 +129,14 @@ func (s *Server) Serve(l net.Listener) error {
 	}
 	l = netutil.LimitListener(l, s.opts.MaxConnections)
 	l = onceClosed{l, sync.OnceValue(l.Close)} // Shutdown closes it, and net/http does so again
-	var stopping atomic.Bool
 	returned := make(chan struct{})
 	defer close(returned)
 	s.stopAccepting.Store(new(func() {
-		stopping.Store(true)
 		_ = l.Close() // nothing is left to do if that fails
 		<-returned
 	}))
 	err := serve(headerListener{l, s.longHeaders})
-	if errors.Is(err, http.ErrServerClosed) || stopping.Load() {
+	if errors.Is(err, http.ErrServerClosed) || s.stopping.Load() {
 		return nil
 	}
 	return fmt.Errorf("httpapi: serve %s: %w", l.Addr(), err)
@@ -149,13 +149,14 @@ type onceClosed struct {
 
 func (l onceClosed) Close() error { return l.close() }
 
-// Shutdown stops accepting connections, and waits
-// for the requests in progress until ctx ends. Then it cuts them off.
+// Shutdown stops accepting connections, drains the open ones, and waits for the requests in progress until ctx ends.
+// Then it cuts them off.
 func (s *Server) Shutdown(ctx context.Context) error {
+	s.stopping.Store(true)
 	if stop := s.stopAccepting.Load(); stop != nil {
 		(*stop)()
 	}
-	s.awaitFirstRequests(ctx)
+	s.drain(ctx)
 	err := s.http.Shutdown(ctx)
 	if err != nil {
 		err = errors.Join(fmt.Errorf("httpapi: requests are cut off: %w", err), s.http.Close())
@@ -163,27 +164,27 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return err
 }
 
-// awaitFirstRequests waits a short time until each accepted connection has begun a request. Once net/http shuts down,
-// it drops a request that it reads without a response. A load balancer has passed that connection on already, and
-// can't send it to another node.
-func (s *Server) awaitFirstRequests(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, firstRequestWait)
+// drain waits until no connection is left, for at most DrainTime. Meanwhile each response closes its connection, so a
+// busy client moves to another node between two requests. net/http's Shutdown alone would close a connection while its
+// next request is on the way, and that client couldn't know whether it has written.
+func (s *Server) drain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.opts.DrainTime)
 	defer cancel()
-	const poll = firstRequestWait / 100
-	if !s.hasUnused() {
-		return
+	for s.conns.Load() > 0 {
+		if !contract.Pause(ctx, drainPoll) {
+			return
+		}
 	}
-	for s.hasUnused() && contract.Pause(ctx, poll) {
-	}
-	// Pause once more, because net/http reports a request just before it checks for a shutdown.
-	contract.Pause(ctx, poll)
 }
 
-func (s *Server) hasUnused() bool {
-	for range s.unused.Range {
-		return true
-	}
-	return false
+// closeWhileStopping returns a handler whose responses close their connections once Shutdown has begun.
+func (s *Server) closeWhileStopping(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.stopping.Load() {
+			SendElsewhere(w)
+		}
+		handler.ServeHTTP(w, r)
+	})
 }
 
 // connContext dates a connection, and marks it if it was opened when only reserved ones were left.
@@ -199,11 +200,6 @@ func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context
 // connContext, so a connection does not count itself there.
 func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	trackHeader(conn, state)
-	if state == http.StateNew {
-		s.unused.Store(conn, nil)
-	} else if state != http.StateIdle {
-		s.unused.Delete(conn)
-	}
 	switch state {
 	case http.StateIdle:
 		if s.recent.add(conn) < aloneAfter {

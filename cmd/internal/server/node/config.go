@@ -63,6 +63,7 @@ type Config struct {
 	TickInterval        time.Duration
 	PromoteAfter        time.Duration
 	LogWriteLimit       time.Duration
+	DrainTime           time.Duration
 	SnapshotLogBytes    settings.Bytes
 	MaxInFlight         int
 	MaxConcurrentWrites int
@@ -169,6 +170,8 @@ func (c *Config) registerHidden(f *pflag.FlagSet) {
 		"how long a new node must keep up before it gets a vote")
 	f.DurationVar(&c.LogWriteLimit, "log-write-limit", defaults.LogWriteLimit,
 		"exit if one write to the Raft log takes longer than this, if the other voters can go on")
+	f.DurationVar(&c.DrainTime, "drain-time", time.Second,
+		"how long a stopping node waits for one more request on each open connection")
 	c.SnapshotLogBytes = settings.Bytes(defaults.SnapshotBytes)
 	f.Var(&c.SnapshotLogBytes, "snapshot-log-bytes", "take a snapshot after this much new log")
 	f.IntVar(&c.MaxInFlight, "max-in-flight", 4096,
@@ -176,7 +179,7 @@ func (c *Config) registerHidden(f *pflag.FlagSet) {
 	f.IntVar(&c.MaxConcurrentWrites, "max-concurrent-writes", 0,
 		"maximum concurrent writes; a reserve of up to 128 comes on top, for owners with few (default: 1024)")
 	for _, name := range []string{
-		"tick-interval", "promote-after", "log-write-limit",
+		"tick-interval", "promote-after", "log-write-limit", "drain-time",
 		"snapshot-log-bytes", "max-in-flight", "max-concurrent-writes",
 	} {
 		_ = f.MarkHidden(name)
@@ -371,6 +374,7 @@ func (c *Config) validateNumbers() []error {
 		{"--tick-interval", c.TickInterval},
 		{"--promote-after", c.PromoteAfter},
 		{"--log-write-limit", c.LogWriteLimit},
+		{"--drain-time", c.DrainTime},
 	} {
 		if setting.value < minTimeout {
 			errs = append(errs, fmt.Errorf("%s is %v; it must be at least %v", setting.flag, setting.value, minTimeout))

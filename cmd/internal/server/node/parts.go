@@ -159,6 +159,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		HasMemory:        s.governor.MakeRoom,
 		Parser:           newParser(s.parserCommand, s.config.memoryLimit(), s.governor),
 		Reranker:         s.reranker,
+		DrainTime:        s.config.DrainTime,
 		MaxFiles:         maxFiles(),
 		AllowedOrigins:   s.config.AllowedOrigins,
 		HostNames:        s.config.hostNames(),

@@ -45,14 +45,19 @@ func LoadConfig(t *testing.T, yaml string, environ []string, args ...string) (*n
 // version is what a program reports if it was built without a version.
 const version = "unknown"
 
+// drainTime keeps a stop from waiting for the test's idle connections.
+const drainTime = time.Millisecond
+
 // Run runs a node until the context ends or the node fails.
 func Run(ctx context.Context, config *node.Config, log io.Writer) error {
+	config.DrainTime = drainTime
 	return node.Run(ctx, config, node.Options{Version: version, Log: log})
 }
 
 // Start starts a node, waits until it accepts writes, and returns its base URL. stop returns what node.Run returned.
 func Start(t *testing.T, config *node.Config, log io.Writer) (base string, stop func() error) {
 	t.Helper()
+	config.DrainTime = drainTime
 	ctx, cancel := context.WithCancel(context.Background())
 	started := make(chan func() error, 1)
 	ended := make(chan error, 1)

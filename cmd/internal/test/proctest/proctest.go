@@ -468,7 +468,13 @@ func (n *Node) Start(more ...string) {
 	cmd := exec.Command(binary, append(n.Args(), more...)...)
 	cmd.Stdout = n
 	cmd.Stderr = n
-	cmd.Env = append(environment(), n.Env...)
+	cmd.Env = environment()
+	if !n.cluster.production && n.Binary == "" {
+		// A stop shouldn't wait for the test's idle connections. This is no flag in testArgs, because those are for
+		// released programs too.
+		cmd.Env = append(cmd.Env, "SNIPDB_DRAIN_TIME=20ms")
+	}
+	cmd.Env = append(cmd.Env, n.Env...)
 	if slices.Contains(n.cluster.tags, "failpoints") {
 		cmd.Env = append(cmd.Env, "SNIPDB_FAILPOINTS_FILE="+n.pointsFile())
 	}
