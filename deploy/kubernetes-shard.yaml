@@ -53,7 +53,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with SNIPDB_, as the settings do
-      terminationGracePeriodSeconds: 60 # a stop hands over the leadership
+      terminationGracePeriodSeconds: 60 # covers the preStop pause, and a stop of up to 30 s
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -107,6 +107,9 @@ spec:
             httpGet: {path: "/readyz?consistency=bounded&max_staleness=10s", port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # The Service learns of a stop only after it has begun, and sends new connections until then.
+          lifecycle: # before Kubernetes 1.30, remove these two lines
+            preStop: {sleep: {seconds: 5}}
           resources:
             requests: {cpu: "1", memory: 4Gi}
             limits: {memory: 4Gi} # the node keeps its caches below it

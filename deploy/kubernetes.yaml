@@ -1,4 +1,4 @@
-# Three nodes of snipdb on Kubernetes 1.27 or newer. Create the image and the secret snipdb-certs first, as
+# Three nodes of snipdb on Kubernetes 1.30 or newer. Create the image and the secret snipdb-certs first, as
 # manual/reference/KUBERNETES.md describes. The node names in the secret, snipdb-0 to snipdb-2, are the pods' names.
 # These nodes form the shard named default. To add a shard, also apply kubernetes-shard.yaml.
 apiVersion: v1
@@ -79,7 +79,7 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # their variables would begin with SNIPDB_, as the settings do
-      terminationGracePeriodSeconds: 60 # a stop hands over the leadership
+      terminationGracePeriodSeconds: 60 # covers the preStop pause, and a stop of up to 30 s
       securityContext:
         runAsNonRoot: true
         runAsUser: 10001
@@ -134,6 +134,9 @@ spec:
             httpGet: {path: "/readyz?consistency=bounded&max_staleness=10s", port: http, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 3
+          # The Service learns of a stop only after it has begun, and sends new connections until then.
+          lifecycle: # before Kubernetes 1.30, remove these two lines
+            preStop: {sleep: {seconds: 5}}
           resources:
             requests: {cpu: "1", memory: 4Gi}
             limits: {memory: 4Gi} # the node keeps its caches below it

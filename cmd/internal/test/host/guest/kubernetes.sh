@@ -47,11 +47,24 @@ service_takes_requests() {
   prints Refunds snipctl search faq refunds --consistency linearizable
 }
 
+# write_with_curl PID writes through the Service until that process ends, and prints the status of each write. A write
+# without a response has the status 000. Each write has a new connection, because curl would silently repeat one that
+# fails on a kept connection.
+write_with_curl() {
+  while kill -0 "$1" 2>/dev/null; do
+    curl -sS --http1.1 --max-time 30 --cacert k8s/admin/ca.crt --oauth2-bearer "$(<k8s/admin/token)" \
+      -H 'Connection: close' -X PUT --json '{"content": "written with curl"}' -o /dev/null -w '%{http_code}\n' \
+      'https://snipdb:8001/v1/collections/faq/docs/curl-[1-10]' || true
+  done
+}
+
 rolling_restart_fails_no_write() {
-  local rollout start slowest=0 count=0
+  local rollout curl start slowest=0 count=0
   kubectl rollout restart statefulset snipdb
   kubectl rollout status statefulset snipdb --timeout 10m &
   rollout=$!
+  write_with_curl $rollout >curl-statuses &
+  curl=$!
   while kill -0 $rollout 2>/dev/null; do
     count=$((count + 1))
     start=$SECONDS
@@ -60,6 +73,11 @@ rolling_restart_fails_no_write() {
     sleep 1
   done
   wait $rollout
+  wait $curl
+  echo "curl's writes, by status:"
+  sort curl-statuses | uniq -c
+  test -s curl-statuses
+  test "$(grep -cv '^20[01]$' curl-statuses)" = 0
   echo "$count writes; the slowest took $slowest s"
   test "$(snipctl export faq | grep -c 'during the restart')" = $count
   in_pod doctor
