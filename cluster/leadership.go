@@ -146,7 +146,7 @@ func (l *leadership) compareClockOnce(ctx context.Context) {
 	}
 	others := l.replica.otherVoters()
 	voters := len(others) + 1
-	if answered := len(l.roster.progress(ctx, others)) + 1; answered > voters/2 {
+	if answered := len(l.roster.progressOfSome(ctx, others, voters/2)) + 1; answered > voters/2 {
 		l.clock.compared.Store(true)
 	}
 }

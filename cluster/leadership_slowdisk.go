@@ -168,6 +168,9 @@ func (g *Group) keepWaitingForDisk(operation string) bool {
 }
 
 // othersCanGoOn asks the other voters, and reports whether those that can write are a majority without this node.
+//
+// A voter with nothing to write counts as able to, even if its disk stalls too. Demanding proof would keep a hung
+// leader alive when its successor hangs as well, and then its heartbeats would block the healthy majority.
 func (g *Group) othersCanGoOn() bool {
 	others := g.replica.otherVoters()
 	voters := len(others)

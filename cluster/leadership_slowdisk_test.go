@@ -140,14 +140,16 @@ func TestTheOnlyVoterWaitsForItsDisk(t *testing.T) {
 }
 
 // hangingDisks starts three nodes whose syncs the test can hold. exits gets the ids of those that call Fatal.
-func hangingDisks(t *testing.T, waits *logSearch) (c *testCluster, held map[string]*fullDisk, exits chan string) {
+func hangingDisks(
+	t *testing.T, waits *logSearch, writeLimit time.Duration,
+) (c *testCluster, held map[string]*fullDisk, exits chan string) {
 	t.Helper()
 	c = newTestCluster(t)
 	held = map[string]*fullDisk{"n1": newFullDisk(), "n2": newFullDisk(), "n3": newFullDisk()}
 	exits = make(chan string, len(held))
 	c.opts = func(id string, o *nodeOptions) {
 		o.useDefaultTimers()
-		o.LogWriteLimit = 2 * time.Second
+		o.LogWriteLimit = writeLimit
 		o.Logger = slog.New(slog.NewTextHandler(waits, nil))
 		o.Fatal = func(error) { exits <- id }
 	}
@@ -164,7 +166,7 @@ func hangingDisks(t *testing.T, waits *logSearch) (c *testCluster, held map[stri
 //test:timed
 func TestNoNodeExitsWhileAllDisksStall(t *testing.T) {
 	waits := &logSearch{text: "this node keeps waiting"}
-	c, held, exits := hangingDisks(t, waits)
+	c, held, exits := hangingDisks(t, waits, 2*time.Second)
 	leader := c.leader()
 	for _, disk := range held {
 		disk.set(true)
@@ -184,7 +186,7 @@ func TestNoNodeExitsWhileAllDisksStall(t *testing.T) {
 }
 
 func TestANodeExitsForItsDiskOnlyIfTheOthersCanGoOn(t *testing.T) {
-	c, _, _ := hangingDisks(t, &logSearch{})
+	c, _, _ := hangingDisks(t, &logSearch{}, 2*time.Second)
 	ill := c.follower()
 	waitFor(t, "both others are well", ill.othersCanGoOn)
 	c.stop(c.others(ill.id)[0])

@@ -360,8 +360,8 @@ func (m *membership) checkQuorumWithout(ctx context.Context, id string, force bo
 	if force {
 		return nil
 	}
-	alive := len(m.roster.progress(ctx, rest))
-	if need := len(rest)/2 + 1; alive < need {
+	need := len(rest)/2 + 1
+	if alive := len(m.roster.progressOfSome(ctx, rest, need)); alive < need {
 		return refused("without node %s the cluster has %d voters, of which %d answer and %d are needed: "+
 			"bring nodes back first, or force it",
 			id, len(rest), alive, need)

@@ -67,12 +67,13 @@ func (m *membership) awaitCatchUp(ctx context.Context, voters []raft.Server) err
 	var behind error
 	var roundBegan time.Time
 	var target uint64
-	for {
+	// Usually the first voter to answer has caught up. Only if it hasn't is a slow or silent one worth waiting for.
+	for enough := 1; ; enough = len(voters) {
 		if time.Since(roundBegan) > m.o.ElectionTimeout {
 			roundBegan = time.Now()
 			target, _ = m.state.Applied()
 		}
-		for id, p := range m.roster.progress(ctx, voters) {
+		for id, p := range m.roster.progressOfSome(ctx, voters, enough) {
 			if p.Diverged {
 				continue
 			}

@@ -18,8 +18,12 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// pollTimeout limits an RPC to all members. A member that doesn't respond in time is unreachable.
-const pollTimeout = 700 * time.Millisecond
+const (
+	// pollTimeout limits an RPC to all members. A member that doesn't respond in time is unreachable.
+	pollTimeout = 700 * time.Millisecond
+	// minStragglerWait is the least time that the remaining members get to respond once enough of them have.
+	minStragglerWait = 25 * time.Millisecond
+)
 
 var errOutdatedAddresses = fmt.Errorf("%w: it doesn't have the members' current addresses yet", contract.ErrNotReady)
 
@@ -227,6 +231,14 @@ func (r *roster) call(ctx context.Context, to raft.ServerAddress, route string, 
 // progress asks servers for their positions, all at the same time. Those that don't answer in time
 // are left out. It also notes their clocks.
 func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.ServerID]progressResponse {
+	return r.progressOfSome(ctx, servers, len(servers))
+}
+
+// progressOfSome is progress for a decision that needs only some answers, such as those of a majority. It must not wait
+// for a silent server. So once it has enough, the others get only as long again as that took.
+func (r *roster) progressOfSome(
+	ctx context.Context, servers []raft.Server, enough int,
+) map[raft.ServerID]progressResponse {
 	ctx, cancel := poll.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	// Read the commit index before asking, so that no member seems to lag because of entries committed meanwhile.
@@ -250,6 +262,9 @@ func (r *roster) progress(ctx context.Context, servers []raft.Server) map[raft.S
 			mu.Lock()
 			defer mu.Unlock()
 			answers[s.ID] = resp
+			if len(answers) == max(enough, 1) && len(answers) < len(servers) {
+				time.AfterFunc(max(resp.roundTrip, minStragglerWait), cancel)
+			}
 		})
 	}
 	wg.Wait()

@@ -186,7 +186,9 @@ func (s *succession) isSuccessor(ctx context.Context, leader string, own *candid
 	voters := len(others) + 1
 	others = slices.DeleteFunc(others, func(server raft.Server) bool { return string(server.ID) == leader })
 	lost := 1
-	for id, p := range s.roster.progress(ctx, others) {
+	// Another voter may be as silent as the leader. One that is left out can't outvote a majority that this node's log
+	// satisfies.
+	for id, p := range s.roster.progressOfSome(ctx, others, voters/2) {
 		if p.Candidacy == nil || p.Candidacy.Term != own.Term {
 			continue
 		}

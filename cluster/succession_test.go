@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"errors"
+	"net"
 	"testing"
 	"time"
 )
@@ -21,9 +23,22 @@ func withLongTimers(t *testing.T) *testCluster {
 	return c
 }
 
+// fiveWithLongTimers starts five.
+func fiveWithLongTimers(t *testing.T) *testCluster {
+	t.Helper()
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useLongTimers() }
+	ids := []string{"n1", "n2", "n3", "n4", "n5"}
+	for _, id := range ids {
+		c.start(id, len(ids), ids...)
+	}
+	c.allReady()
+	return c
+}
+
 // kill makes a leader look as if its process had ended: its port refuses connections, and its own are closed. First it
 // waits for the leader's own entries. One that reached a follower late could make that follower refuse the successor,
-// and the long timers would not end before the test.
+// and the long timers would not end before the test. TestTheLibraryElectsIfTheSuccessorIsRefused has that case.
 func (c *testCluster) kill(n *testNode) {
 	c.t.Helper()
 	n.waitForAddresses(c.t)
@@ -51,13 +66,7 @@ func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
 
 // Two voters are gone, and the three others are just a majority.
 func TestFiveVotersElectOneSuccessor(t *testing.T) {
-	c := newTestCluster(t)
-	c.opts = func(_ string, o *nodeOptions) { o.useLongTimers() }
-	ids := []string{"n1", "n2", "n3", "n4", "n5"}
-	for _, id := range ids {
-		c.start(id, len(ids), ids...)
-	}
-	c.allReady()
+	c := fiveWithLongTimers(t)
 	first := c.leader()
 	term := first.replica.term()
 	c.kill(first)
@@ -72,6 +81,47 @@ func TestFiveVotersElectOneSuccessor(t *testing.T) {
 	}
 	// In the cleanup, a leader without a majority would wait for a successor until its long election timeout.
 	c.kill(third)
+}
+
+// silence makes a node look frozen: its port accepts connections, and nothing answers them.
+func (c *testCluster) silence(n *testNode) {
+	c.t.Helper()
+	mute, err := net.Listen("tcp", "127.0.0.1:0")
+	must(c.t, err)
+	c.t.Cleanup(func() { _ = mute.Close() })
+	c.stop(n.id)
+	n.proxy.setTarget(mute.Addr().String())
+}
+
+// A question that waits for the silent voter can't end before pollTimeout. So one quicker answer proves that it doesn't
+// wait, however busy the machine is during the other attempts.
+func TestDecisionsByMajorityDoNotWaitForASilentVoter(t *testing.T) {
+	c := fiveWithLongTimers(t)
+	leader := c.leader()
+	followers := c.others(leader.id)
+	follower := c.nodes[followers[0]]
+	leader.waitForAddresses(t)
+	c.silence(c.nodes[followers[3]])
+	ctx, cancel := context.WithTimeout(t.Context(), 10*waitLimit)
+	defer cancel()
+	for name, decide := range map[string]func(){
+		"who succeeds":      func() { follower.succession.isSuccessor(ctx, leader.id, &candidacy{}) },
+		"may a voter go":    func() { _ = leader.membership.checkQuorumWithout(ctx, follower.id, false) },
+		"may one take over": func() { _ = leader.membership.awaitCatchUp(ctx, leader.replica.otherVoters()) },
+		"is the time known": func() {
+			leader.clock.compared.Store(false)
+			leader.leadership.compareClockOnce(ctx)
+		},
+	} {
+		waitFor(t, name, func() bool {
+			begun := time.Now()
+			decide()
+			return time.Since(begun) < pollTimeout
+		})
+	}
+
+	c.kill(leader)
+	c.kill(c.leader(leader.id)) // or the cleanup would wait, as in TestFiveVotersElectOneSuccessor
 }
 
 // Closed connections alone prove nothing. A proxy or a firewall may close them while the leader is well.
@@ -93,6 +143,15 @@ func TestALeaderWhosePortIsOpenKeepsItsLease(t *testing.T) {
 func (n *testNode) slowLibrary() {
 	n.timers.mu.Lock()
 	n.timers.o.useLongTimers()
+	n.timers.mu.Unlock()
+	n.timers.update()
+}
+
+// restoreLibrary undoes slowLibrary.
+func (n *testNode) restoreLibrary() {
+	n.timers.mu.Lock()
+	n.timers.o.HeartbeatTimeout = n.o.HeartbeatTimeout
+	n.timers.o.ElectionTimeout = n.o.ElectionTimeout
 	n.timers.mu.Unlock()
 	n.timers.update()
 }
@@ -124,6 +183,47 @@ func TestTheLongestLogSucceedsASilentLeader(t *testing.T) {
 	if long.replica.term() != term+1 {
 		t.Errorf("the leader of term %d was succeeded in term %d", term, long.replica.term())
 	}
+}
+
+// The leader's last entry reaches one follower just after that follower has reported its log. So the other one stands,
+// and is refused. The entry may have been committed, and must survive.
+//
+//test:race
+func TestTheLibraryElectsIfTheSuccessorIsRefused(t *testing.T) {
+	c, held, _ := hangingDisks(t, &logSearch{}, waitLimit)
+	old := c.leader()
+	old.waitForAddresses(t)
+	term := old.replica.term()
+	followers := c.others(old.id)
+	short, long := c.nodes[followers[0]], c.nodes[followers[1]]
+	short.slowLibrary()
+	long.slowLibrary()
+	c.net.block(old, short, true)
+	waitFor(t, "it has lost the leader", func() bool { return short.replica.silence.lossIn(term) != nil })
+	before := *short.replica.silence.lossIn(term)
+	before.Stands = false
+
+	// While the follower stores the entry, it doesn't renew its report. So the test can set the one from before.
+	held[long.id].set(true)
+	go func() { _, _ = old.Propose(t.Context(), put("d", "late")) }()
+	waitFor(t, "the entry arrives", func() bool { return long.disk.waiting() > 0 })
+	old.proxy.close()
+	c.net.isolate(old.id, true)
+	waitFor(t, "the shorter log stands", func() bool {
+		long.replica.silence.noteLoss(long.replica.silence.read(), &before)
+		return short.replica.term() > term
+	})
+	held[long.id].set(false)
+	waitFor(t, "the request for a vote arrives", func() bool { return long.replica.term() > term })
+
+	short.restoreLibrary()
+	long.restoreLibrary()
+	if next := c.leader(old.id); next != long || next.replica.term() < term+2 {
+		t.Errorf("%s leads in term %d, after term %d; the longest log is %s's",
+			next.id, next.replica.term(), term, long.id)
+	}
+	c.write("after", "x")
+	waitFor(t, "the follower has the late entry", func() bool { return short.sm.title("d") == "late" })
 }
 
 func TestTheLogDecidesWhoStands(t *testing.T) {

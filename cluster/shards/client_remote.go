@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -118,26 +119,46 @@ func splitLeader(response []byte) (leader string, results []byte, err error) {
 
 // awaitSuccessor returns true once a silent leader has been replaced, and false if ctx ends first. Its shard elects a
 // successor well before maxSilence, and the writes for that shard needn't wait any longer.
+//
+// It asks the shard's other nodes independently, because one of them may be as silent as the leader.
 func (r *remoteShard) awaitSuccessor(ctx context.Context, leader *command.Member) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var replaced atomic.Bool
+	var asking sync.WaitGroup
+	for _, n := range findShard(r.client.catalog.current(), r.name).GetNodes() {
+		if n.GetNodeId() == leader.GetNodeId() {
+			continue
+		}
+		asking.Go(func() {
+			if next := r.awaitSuccessorAt(ctx, n, leader); next != "" {
+				r.leader.Store(&next)
+				replaced.Store(true)
+				cancel()
+			}
+		})
+	}
+	asking.Wait()
+	return replaced.Load()
+}
+
+// awaitSuccessorAt asks one node while the leader is silent, until that node names another leader. It returns "" if ctx
+// ends first.
+func (r *remoteShard) awaitSuccessorAt(ctx context.Context, n, leader *command.Member) string {
 	conns := r.client.conns
 	noCommands := peers.Pack([]struct{}{}, nil) // the response names the leader all the same
 	for ctx.Err() == nil {
-		for _, n := range findShard(r.client.catalog.current(), r.name).GetNodes() {
-			silent := time.Since(conns.Heard(leader.GetRaftAddr(), leader.GetNodeId())) >= askSuccessorAfter
-			if !silent || n.GetNodeId() == leader.GetNodeId() {
-				continue
-			}
+		if time.Since(conns.Heard(leader.GetRaftAddr(), leader.GetNodeId())) >= askSuccessorAfter {
 			askCtx, cancel := context.WithTimeout(ctx, pingAfter)
 			response, _ := conns.Call(askCtx, n.GetRaftAddr(), n.GetNodeId(), routePropose, noCommands)
 			cancel()
 			if next, _, _ := splitLeader(response); next != "" && next != leader.GetNodeId() {
-				r.leader.Store(&next)
-				return true
+				return next
 			}
 		}
 		contract.Pause(ctx, resendPause)
 	}
-	return false
+	return ""
 }
 
 // noteLeader remembers the leader that the node from has named. A node that knows no leader is marked as failing, so

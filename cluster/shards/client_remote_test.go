@@ -1,6 +1,7 @@
 package shards
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -95,5 +96,28 @@ func TestAWriteLeavesASilentLeaderThatWasReplaced(t *testing.T) {
 	}
 	if leader := *r.leader.Load(); leader != all[1].id {
 		t.Errorf("the next write goes to %q", leader)
+	}
+}
+
+// If the nodes were asked one after the other, the silent ones would take longer than the test waits.
+func TestSilentNodesDoNotDelayTheSearchForASuccessor(t *testing.T) {
+	const silentNodes = 60
+	all := startNodes(t, Default, "b")
+	frozen, err := net.Listen("tcp", ownLoopbackAddress())
+	must(t, err)
+	defer frozen.Close()
+	var nodes []*command.Member
+	for i := range silentNodes {
+		nodes = append(nodes, &command.Member{NodeId: fmt.Sprint("silent", i), RaftAddr: frozen.Addr().String()})
+	}
+	client := all[0].shards.client
+	nodes = append(nodes, findShard(client.catalog.current(), "b").GetNodes()...)
+	catalog := testCatalog(Options{Name: "a"})
+	catalog.stored.Store(&command.Catalog{Shards: []*command.Shard{{Name: "b", Nodes: nodes}}})
+	r := &remoteShard{client: &shardClient{localNode: client.localNode, catalog: catalog}, name: "b"}
+	ctx, cancel := context.WithTimeout(t.Context(), silentNodes/2*pingAfter)
+	defer cancel()
+	if !r.awaitSuccessor(ctx, nodes[0]) {
+		t.Error("the successor was not found")
 	}
 }
