@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -17,9 +16,9 @@ import (
 // clockTolerance is how far a node's clock may be from the majority's before it is corrected.
 const clockTolerance = time.Minute
 
-// majorityClock dates this node's commands, and tells it what has expired. It is the node's own wall clock, unless that
-// is far from the latest time that a majority of the voters' clocks have reached. So the wrong clocks of a minority
-// delete nothing early (invariant G10).
+// majorityClock dates this node's commands. It is the node's own wall clock, unless that is far from the latest time
+// that a majority of the voters' clocks have reached. So the wrong clocks of a minority delete nothing early (invariant
+// G10). The majority's time can be wrong too, so expiry is decided by timeRange.
 //
 // A voter's report is carried forward by this node's monotonic clock. That way a jump of this node's wall clock is
 // corrected from the first moment, without an RPC, and a voter that has died still counts.
@@ -59,8 +58,20 @@ func newMajorityClock(wall func() time.Time, r *replica, log *slog.Logger) *majo
 func (c *majorityClock) backToOrigin(ms int64) int64 { return ms - time.Since(c.origin).Milliseconds() }
 
 // now returns the corrected time.
-func (c *majorityClock) now() time.Time {
+func (c *majorityClock) now() time.Time { return c.correct(c.wall()) }
+
+// timeRange returns this node's time and the majority's, the earlier one first.
+func (c *majorityClock) timeRange() (earlier, later time.Time) {
 	own := c.wall()
+	majority := c.correct(own)
+	if majority.Before(own) {
+		return majority, own
+	}
+	return own, majority
+}
+
+// correct returns the majority's time for a reading of this node's wall clock.
+func (c *majorityClock) correct(own time.Time) time.Time {
 	correction := c.correction(own)
 	if correction == 0 {
 		return own
@@ -115,38 +126,44 @@ func (c *majorityClock) updateBounds() {
 	votes := c.replica.isVoter()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var reports []int64
-	for _, s := range others {
+	reports := c.reportsOf(others)
+	if ownMs := c.backToOrigin(c.wall().UnixMilli()); majorityAgrees(ownMs, reports, len(others)) {
+		c.reachedMs = ownMs
+	}
+	bounds := boundsOf(reports, len(others), votes, c.reachedMs)
+	c.bounds.Store(bounds)
+	if bounds != nil {
+		c.compared.Store(true)
+	}
+}
+
+// reportsOf returns the clocks of those voters that have reported. c.mu must be held.
+func (c *majorityClock) reportsOf(voters []raft.Server) (reports []int64) {
+	for _, s := range voters {
 		if ms, reported := c.atOrigin[s.ID]; reported {
 			reports = append(reports, ms)
 		}
 	}
-	ownMs := c.backToOrigin(c.wall().UnixMilli())
+	return reports
+}
+
+// majorityAgrees reports whether this node's clock and those near it are a majority.
+func majorityAgrees(ownMs int64, reports []int64, others int) bool {
+	if others == 0 { // a node that is joining knows no other voters yet
+		return false
+	}
 	agreeing := 1
 	for _, ms := range reports {
 		if max(ms-ownMs, ownMs-ms) <= clockTolerance.Milliseconds() {
 			agreeing++
 		}
 	}
-	// A node that is joining knows no other voters yet, and must not take its own clock for an agreement.
-	if len(others) > 0 && agreeing > (len(others)+1)/2 {
-		c.reachedMs = ownMs
-	}
-	b := boundsOf(reports, len(others), votes)
-	if b != nil && b.earliestMs == math.MinInt64 {
-		// With so few reports, any single clock that is behind would decide. It must not date writes before those that
-		// the cluster has made already, so the time that was reached counts as a further clock.
-		b.earliestMs, b.latestMs = min(b.latestMs, c.reachedMs), max(b.latestMs, c.reachedMs)
-	}
-	c.bounds.Store(b)
-	if b != nil {
-		c.compared.Store(true)
-	}
+	return agreeing > (others+1)/2
 }
 
 // boundsOf returns the bounds that follow from the reports of some of the other voters, or nil if these don't make a
 // majority. votes says whether this node's own clock counts.
-func boundsOf(reports []int64, others int, votes bool) *clockBounds {
+func boundsOf(reports []int64, others int, votes bool, reachedMs int64) *clockBounds {
 	majority := others/2 + 1
 	needed := majority // reports, besides this node's own clock
 	if votes {
@@ -158,11 +175,13 @@ func boundsOf(reports []int64, others int, votes bool) *clockBounds {
 	}
 	slices.Sort(reports)
 	slices.Reverse(reports)
-	b := &clockBounds{earliestMs: math.MinInt64, latestMs: reports[needed-1]}
-	if len(reports) >= majority { // the others have reached this time even without this node
-		b.earliestMs = reports[majority-1]
+	latestMs := reports[needed-1]
+	if len(reports) >= majority { // the others have reached the earliest time even without this node
+		return &clockBounds{earliestMs: reports[majority-1], latestMs: latestMs}
 	}
-	return b
+	// With so few reports, any single clock that is behind would decide. It must not date writes before those that the
+	// cluster has made already, so the time that was reached counts as a further clock.
+	return &clockBounds{earliestMs: min(latestMs, reachedMs), latestMs: max(latestMs, reachedMs)}
 }
 
 // compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups and
@@ -181,5 +200,10 @@ func (g *Group) compareClocks(ctx context.Context) {
 }
 
 // Now returns the time by this node's clock. If that is more than a minute from the latest time that a majority of the
-// voters' clocks have reached, it returns the majority's time. Use it to decide what is old enough to be deleted.
+// voters' clocks have reached, it returns the majority's time. Commands are dated with it.
 func (g *Group) Now() time.Time { return g.clock.now() }
+
+// TimeRange returns the time by this node's clock and the result of Now, the earlier one first. They are equal unless a
+// clock is wrong, or the other voters' reports are from before a sleep of the machine. Either may be the right one. So
+// check expiry against the earlier, and count a new lifetime from the later: then nothing ends early.
+func (g *Group) TimeRange() (earlier, later time.Time) { return g.clock.timeRange() }

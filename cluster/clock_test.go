@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"log/slog"
-	"math"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -14,7 +13,7 @@ import (
 const fortyDays = 40 * 24 * time.Hour
 
 func TestTheMajoritysTime(t *testing.T) {
-	const none = math.MinInt64
+	const reached = 5
 	for name, row := range map[string]struct {
 		reports []int64
 		others  int
@@ -24,13 +23,13 @@ func TestTheMajoritysTime(t *testing.T) {
 		"a sole voter":                  {nil, 0, true, nil},
 		"no reports, as in an upgrade":  {nil, 2, true, nil},
 		"three voters: the median":      {[]int64{10, 30}, 2, true, &clockBounds{10, 30}},
-		"two of three: the earlier one": {[]int64{10}, 2, true, &clockBounds{none, 10}},
+		"two of three: the log decides": {[]int64{10}, 2, true, &clockBounds{reached, 10}},
 		"two of five are too few":       {[]int64{10}, 4, true, nil},
 		"five voters: the median":       {[]int64{40, 10, 30, 20}, 4, true, &clockBounds{20, 30}},
 		"four voters: three must agree": {[]int64{10, 30, 20}, 3, true, &clockBounds{10, 20}},
 		"a learner's clock has no say":  {[]int64{10, 30, 20}, 3, false, &clockBounds{20, 20}},
 	} {
-		got := boundsOf(row.reports, row.others, row.votes)
+		got := boundsOf(row.reports, row.others, row.votes, reached)
 		if (got == nil) != (row.want == nil) || got != nil && *got != *row.want {
 			t.Errorf("%s: %+v, want %+v", name, got, row.want)
 		}
@@ -94,6 +93,7 @@ func TestALeaderWhoseClockJumpsDeletesNothingEarly(t *testing.T) {
 		if off := time.Until(leader.Now()).Abs(); off > clockTolerance {
 			t.Errorf("after a jump of %v, the time is off by %v", jump, off)
 		}
+		c.wantRange(leader, min(jump, 0), max(jump, 0))
 		correction := time.Duration(leader.LocalStatus().ClockCorrectionMs) * time.Millisecond
 		if (correction + jump).Abs() > clockTolerance {
 			t.Errorf("after a jump of %v, the status has a correction of %v", jump, correction)
@@ -185,6 +185,72 @@ func TestARestartedFollowerDoesNotAdoptASlowClock(t *testing.T) {
 	waitFor(t, "it has compared the clocks", follower.clock.compared.Load)
 	if off := time.Until(follower.Now()); off.Abs() > clockTolerance {
 		t.Errorf("the follower's time is off by %v", off)
+	}
+}
+
+// wantRange fails the test unless a node ends lifetimes, and begins them, at these distances from the true time.
+func (c *clockedCluster) wantRange(n *testNode, wantEarlier, wantLater time.Duration) {
+	c.t.Helper()
+	earlier, later := n.TimeRange()
+	gotEarlier, gotLater := time.Until(earlier.Round(0)), time.Until(later.Round(0))
+	if (gotEarlier-wantEarlier).Abs() > clockTolerance || (gotLater-wantLater).Abs() > clockTolerance {
+		c.t.Errorf("%s: the range is from %v to %v, want %v to %v", n.id, gotEarlier, gotLater, wantEarlier, wantLater)
+	}
+}
+
+// compare waits until a node has fresh reports from that many voters.
+func (c *clockedCluster) compare(n *testNode, voters int) {
+	c.t.Helper()
+	waitFor(c.t, n.id+" knows the other clocks", func() bool {
+		return len(n.roster.progress(c.t.Context(), n.replica.otherVoters())) == voters
+	})
+}
+
+// All wall clocks step forward, and the monotonic ones don't. So the reports are three days old until they are renewed.
+func TestLifetimesCountFromThePresentAfterASleep(t *testing.T) {
+	const sleep = 3 * 24 * time.Hour
+	c := newClockedCluster(t)
+	c.three()
+	follower := c.follower()
+	c.compare(follower, 2)
+	c.net.isolate(follower.id, true)
+	for _, offset := range c.offsets {
+		offset.Store(int64(sleep))
+	}
+	if _, later := follower.TimeRange(); time.Until(later.Round(0)) < sleep-clockTolerance {
+		t.Errorf("a lifetime counts from %v before the present", sleep-time.Until(later.Round(0)))
+	}
+}
+
+// After ten days off, one voter stays away, and one returns with a reset clock. The log's last time breaks the tie.
+func TestLifetimesCountFromARightClockInATie(t *testing.T) {
+	const off = 10 * 24 * time.Hour
+	c := newClockedCluster(t)
+	c.three()
+	c.write("d", "x")
+	for id := range c.offsets {
+		c.stop(id)
+	}
+	c.offsets["n1"].Store(int64(off))
+	c.offsets["n2"].Store(int64(-fortyDays))
+	c.startOfThree("n1", "n2")
+	c.allReady()
+	c.compare(c.nodes["n1"], 1)
+	c.wantRange(c.nodes["n1"], 0, off)
+}
+
+func TestTwoFastFollowersMakeARightLeaderDeleteNothing(t *testing.T) {
+	c := newClockedCluster(t)
+	c.three()
+	leader := c.leader()
+	for _, id := range c.others(leader.id) {
+		c.offsets[id].Store(int64(fortyDays))
+	}
+	c.compare(leader, 2)
+	c.wantRange(leader, 0, fortyDays)
+	leader.leadership.removeExpired(t.Context(), new(time.Time))
+	if ahead := time.Until(time.UnixMilli(c.expiredBy.Load())); ahead.Abs() > clockTolerance {
+		t.Errorf("documents expire %v ahead", ahead)
 	}
 }
 

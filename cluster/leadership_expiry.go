@@ -20,7 +20,8 @@ func (l *leadership) removeExpired(ctx context.Context, lastCheck *time.Time) {
 	}
 	*lastCheck = time.Now()
 	for range maxExpireCommands {
-		deletion, err := l.expired(ctx, l.clock.now().UnixMilli())
+		earlier, _ := l.clock.timeRange()
+		deletion, err := l.expired(ctx, earlier.UnixMilli())
 		if err != nil || deletion == nil {
 			return
 		}

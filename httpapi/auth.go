@@ -125,9 +125,8 @@ func (s *service) identify(text string) (principal, error) {
 	if t == nil || subtle.ConstantTimeCompare(hash[:], t.GetHash()) != 1 {
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token is wrong, or was revoked")
 	}
-	now := s.opts.Now()
-	s.recorder.TokenUsed(t, now)
-	if transport.Expired(t, now) {
+	s.recorder.TokenUsed(t, s.opts.Now())
+	if transport.Expired(t, s.opts.expiryTime()) {
 		nobody.name = t.GetId() // for the audit log
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "the token has expired")
 	}
@@ -174,7 +173,7 @@ func (x *exchange) authorize() error {
 func (c *call) allowOwner(o snippet.Owner) error { return apierr.AllowOwner(c.scope, o) }
 
 // nowMs returns the time against which a read checks the expiry of documents.
-func (c *call) nowMs() int64 { return c.s.opts.Now().UnixMilli() }
+func (c *call) nowMs() int64 { return c.s.opts.expiryTime().UnixMilli() }
 
 // audit logs what was denied, and what administrators changed.
 func (x *exchange) audit() {

@@ -36,8 +36,8 @@ type backend struct {
 	level uint32
 	// onRequireLevel supplies the result of RequireLevel. If it is nil, all shards have the newest format level.
 	onRequireLevel func() error
-	// staleness and clockCorrection are time.Durations.
-	staleness, clockCorrection atomic.Int64
+	// staleness is a time.Duration.
+	staleness atomic.Int64
 
 	// onPropose runs before a proposal; its error becomes the proposal's.
 	onPropose func(ctx context.Context, c *command.Command) error

@@ -92,7 +92,9 @@ func (s *factStore) Access(ctx context.Context) (facts.Access, error) {
 	}, err
 }
 
-func (s *factStore) Now() time.Time { return s.c.s.backend.MajorityTime() }
+func (s *factStore) Now() time.Time { return s.c.s.opts.expiryTime() }
+
+func (s *factStore) LifetimeStart() time.Time { return s.c.s.opts.lifetimeStart() }
 
 func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList, error) {
 	out := &wire.DocumentList{}

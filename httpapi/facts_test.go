@@ -6,7 +6,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -161,21 +160,6 @@ func TestForgetReachesTheFormerVersionsOfADeletedFact(t *testing.T) {
 		}
 		n.wantFacts(t, `{"history":true}`, "A note")
 		n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
-	}
-}
-
-func (b *backend) MajorityTime() time.Time {
-	return time.Now().Add(time.Duration(b.clockCorrection.Load()))
-}
-
-// By the clock of this node, which is 40 days behind, the fact would have expired ten days ago.
-func TestTheDaysOfAFactCountFromTheMajoritysTime(t *testing.T) {
-	const day = 24 * time.Hour
-	n := startNode(t, nil)
-	n.clockCorrection.Store(int64(40 * day))
-	out := n.remember(t, `{"text":"A","days":30}`)
-	if left := time.Until(out.ExpiresAt.Time).Round(day); left != 70*day {
-		t.Errorf("the fact expires %v after this node's time", left)
 	}
 }
 

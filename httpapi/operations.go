@@ -52,6 +52,7 @@ func (s *service) connectOperations() {
 		Sharded:         s.sharded,
 		BelowLevel:      s.belowLevel,
 		MaxTimeout:      o.MaxTimeout,
+		Now:             o.expiryTime,
 		Memory:          s.memory,
 		Metrics:         writeMetrics{s},
 		Logger:          s.log,
@@ -62,7 +63,7 @@ func (s *service) connectOperations() {
 		Reranker:           o.Reranker,
 		RerankerVocabulary: optional[query.Vocabulary](o.Reranker, anyVocabulary{}),
 		BaselineCosines:    o.BaselineCosines,
-		Now:                o.Now,
+		Now:                o.expiryTime,
 		Observe: func(mode snippet.Mode, took time.Duration) {
 			s.metrics.search.WithLabelValues(string(mode)).Observe(took.Seconds())
 		},

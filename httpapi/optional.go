@@ -32,14 +32,12 @@ type fullBackend struct {
 	formatLeveler
 	levelChecker
 	stalenessSource
-	majorityClock
 }
 
 func completeBackend(b Backend) fullBackend {
 	d := nodeDefaults{b}
 	return fullBackend{b, optional[defaultQuotaSource](b, d), optional[tokenRefresher](b, d),
-		optional[formatLeveler](b, d), optional[levelChecker](b, d), optional[stalenessSource](b, d),
-		optional[majorityClock](b, d)}
+		optional[formatLeveler](b, d), optional[levelChecker](b, d), optional[stalenessSource](b, d)}
 }
 
 // defaultQuotaSource is a Backend that knows the quota of the collections that owners create. The result is nil if
@@ -59,9 +57,6 @@ type levelChecker interface {
 
 // stalenessSource is a Backend that knows how far its state may be behind the cluster's.
 type stalenessSource interface{ Staleness() time.Duration }
-
-// majorityClock is a Backend that corrects its node's clock if that is far from the other nodes'.
-type majorityClock interface{ MajorityTime() time.Time }
 
 // fullAdmin is an Admin with all optional methods.
 type fullAdmin struct {
@@ -86,7 +81,6 @@ func (nodeDefaults) RefreshTokens(context.Context) error        { return nil }
 func (nodeDefaults) FormatLevel() uint32                        { return math.MaxUint32 }
 func (nodeDefaults) RequireLevel(context.Context, uint32) error { return nil }
 func (nodeDefaults) Staleness() time.Duration                   { return 0 }
-func (nodeDefaults) MajorityTime() time.Time                    { return time.Now() }
 func (nodeDefaults) Scheduled() string                          { return "" }
 
 func (d nodeDefaults) Report(context.Context, string, string) (*wire.Report, error) {

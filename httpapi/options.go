@@ -48,6 +48,9 @@ type Options struct {
 	Gatherer prometheus.Gatherer
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
+	// TimeRange returns the earliest and the latest time that it may be, if the cluster's clocks disagree. Documents and
+	// tokens are checked for expiry against the earlier, and new lifetimes count from the later. nil means Now for both.
+	TimeRange func() (earlier, later time.Time)
 	// TLS returns the configuration for a new connection from a client;
 	// nil: the API speaks plain HTTP.
 	TLS func() *tls.Config
@@ -181,6 +184,27 @@ func newSettings(o Options) settings {
 		ImportStall:         30 * time.Second,
 		ImportRetry:         time.Minute,
 	}
+}
+
+// timeRange returns the result of TimeRange or of its default.
+func (o *Options) timeRange() (earlier, later time.Time) {
+	if o.TimeRange != nil {
+		return o.TimeRange()
+	}
+	now := o.Now()
+	return now, now
+}
+
+// expiryTime returns the time against which documents and tokens are checked for expiry.
+func (o *Options) expiryTime() time.Time {
+	earlier, _ := o.timeRange()
+	return earlier
+}
+
+// lifetimeStart returns the time from which the lifetime of a new fact or token counts.
+func (o *Options) lifetimeStart() time.Time {
+	_, later := o.timeRange()
+	return later
 }
 
 // secured reports whether callers must authenticate even without tokens in the state.

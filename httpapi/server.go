@@ -134,7 +134,7 @@ type GuardState = transport.GuardState
 // NewGuard returns a Guard. The options are those of the node's Server.
 func NewGuard(state GuardState, o Options) *Guard {
 	o = newSettings(o).Options
-	return transport.NewGuard(state, o.Now, o.secured())
+	return transport.NewGuard(state, o.Now, o.expiryTime, o.secured())
 }
 
 // ParseOrigin checks the origin of a web page, and returns it as browsers write it.

@@ -71,7 +71,7 @@ func (c *call) newToken(in *wire.TokenInput) (*command.Token, error) {
 			return nil, err
 		}
 	}
-	now := c.s.opts.Now()
+	now := c.s.opts.lifetimeStart()
 	t := &command.Token{
 		Id:          strings.ToLower(rand.Text()[:tokenIDLength]),
 		Role:        in.Role,

@@ -47,7 +47,8 @@ func (cs *catalogSyncer) recordLevel(ctx context.Context) error {
 	next.Version++
 	next.Level = level
 	if current.GetLevel() == 0 {
-		next.OldKeysExpireMs = time.Now().Add(keyRetention).UnixMilli()
+		// Count from the later of this node's clock and the commands' dates, so that a slow clock drops no key early.
+		next.OldKeysExpireMs = max(time.Now().UnixMilli(), cs.client.latestMs()) + keyRetention.Milliseconds()
 	}
 	_, err := cs.updateCatalog(ctx, next)
 	return err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -113,7 +112,7 @@ func (ix *idIndex) followID(
 			entry = found.IDEntry
 			found, err = v.lookup(ctx, command.DocumentSlot(collection, id, entry), id)
 		}
-		if err == nil && found.Document != nil && !found.Document.ExpiredAt(time.Now().UnixMilli()) {
+		if err == nil && found.Document != nil && !found.Document.ExpiredAt(ix.now().UnixMilli()) {
 			d = found.Document
 		}
 		return err

@@ -66,7 +66,7 @@ func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) 
 	in := &listRequest{ListQuery: snippet.ListQuery{Order: snippet.ByID, Limit: snippet.MaxPage}}
 	for {
 		begun := time.Now()
-		in.NowMs = begun.UnixMilli()
+		in.NowMs = sc.ids.now().UnixMilli()
 		var page *listResponse
 		err := sc.ids.retry(ctx, func(ctx context.Context) error {
 			err := sc.ids.reads.withView(ctx, collection, func(v *view) (err error) {

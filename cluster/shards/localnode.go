@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
@@ -98,4 +99,12 @@ func (ln *localNode) ownIdentity() *shardIdentity {
 func (ln *localNode) onName(context.Context, *empty) (*nameResponse, error) {
 	level, _ := ln.o.State.Level()
 	return &nameResponse{Shard: ln.o.Name, Level: level}, nil
+}
+
+// now returns the time against which this node checks expiry.
+func (ln *localNode) now() time.Time {
+	if ln.o.Now == nil {
+		return time.Now()
+	}
+	return ln.o.Now()
 }

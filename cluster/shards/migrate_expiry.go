@@ -2,7 +2,6 @@ package shards
 
 import (
 	"context"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 )
@@ -26,12 +25,4 @@ func (mg *migrator) deleteExpired(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// now returns the time by which this shard deletes.
-func (mg *migrator) now() time.Time {
-	if mg.o.Now == nil {
-		return time.Now()
-	}
-	return mg.o.Now()
 }

@@ -240,7 +240,7 @@ func (rt *router) handleWrongShard(
 		// Start the plan over, but keep the highest migration number from any refusal. Only the source of a migrating
 		// slot refuses with that number. A target that doesn't know of the migration yet refuses with 0, and so may the
 		// shard of another operation. Forgetting the number would cost an attempt that the source refuses again.
-		*p = plan{cmd: p.cmd, oldKey: p.oldKey, ownerLeavingIn: max(p.ownerLeavingIn, r.GetMove())}
+		*p = plan{cmd: p.cmd, nowMs: p.nowMs, oldKey: p.oldKey, ownerLeavingIn: max(p.ownerLeavingIn, r.GetMove())}
 		return true, rt.buildOperations(ctx, p)
 	case r.GetMove() != 0 && at.shard(rt.catalog.current()) != at.target(rt.catalog.current()):
 		// The slot is migrating and its source shard doesn't have the document: go to the target shard. The result also

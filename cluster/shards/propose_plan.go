@@ -15,6 +15,7 @@ import (
 // by the shards' refusals until an attempt gets a final result. A plan belongs to one call of ProposeFor.
 type plan struct {
 	cmd        *command.Command // as the client sent it
+	nowMs      int64            // against which the expiry of old idempotency keys is checked
 	collection string
 	operations []operation       // what the next attempt sends, in order
 	routes     map[string]*route // by id, for the documents as they are before the command
@@ -138,7 +139,7 @@ func (p *plan) command(mutations []*command.Mutation) *command.Command {
 
 // newPlan returns the plan for the first attempt of a command.
 func (rt *router) newPlan(ctx context.Context, c *command.Command) (*plan, error) {
-	p := &plan{cmd: c}
+	p := &plan{cmd: c, nowMs: rt.now().UnixMilli()}
 	return p, rt.buildOperations(ctx, p)
 }
 

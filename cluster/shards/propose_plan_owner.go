@@ -1,8 +1,6 @@
 package shards
 
 import (
-	"time"
-
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -27,7 +25,7 @@ func (p *plan) planInOwnerSlot(c *command.Catalog, i int, m *command.Mutation) {
 	}
 	slot := command.Slot(p.collection, command.OwnerKey(ownerOf(p.cmd.GetScope())))
 	source := shardOf(c, slot)
-	mayHaveOldKey := i == 0 && p.cmd.GetIdempotency() != nil && time.Now().UnixMilli() < c.GetOldKeysExpireMs()
+	mayHaveOldKey := i == 0 && p.cmd.GetIdempotency() != nil && p.nowMs < c.GetOldKeysExpireMs()
 	switch {
 	case mayHaveOldKey && source != Default && p.oldKey != oldKeyAbsent:
 		// The default shard only replays a stored result or refuses. The Place has no migration number, so the shard

@@ -107,7 +107,7 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 
 	expired := proto.CloneOf(b.shards.catalog.current())
 	expired.OldKeysExpireMs -= fsm.IdempotencyRetentionMs
-	p := &plan{cmd: ownersDeletion("later", owner, "d"), collection: "c"}
+	p := &plan{cmd: ownersDeletion("later", owner, "d"), nowMs: time.Now().UnixMilli(), collection: "c"}
 	p.planInOwnerSlot(expired, 0, p.cmd.GetMutation())
 	if p.operations[0].shard != "b" || keyRetention != fsm.IdempotencyRetentionMs*time.Millisecond {
 		t.Errorf("after %v, the write goes to %s", keyRetention, p.operations[0].shard)

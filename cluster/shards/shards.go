@@ -49,8 +49,8 @@ type Options struct {
 	// several times, and keeps the read's memory reserved until ctx ends. If MeterRead is nil, such reads have no
 	// memory limit.
 	MeterRead func(ctx context.Context, read func(context.Context) error) error
-	// Now returns the time that a majority of this shard's clocks have reached. It is called only after Start. If it is
-	// nil, the node's own clock counts.
+	// Now returns the time against which expiry is checked: the earlier of the node's clock and the majority's. It is
+	// called only after Start. If it is nil, the node's own clock counts.
 	Now func() time.Time
 
 	// These override the constants of the same names in tests; 0 keeps the constant.

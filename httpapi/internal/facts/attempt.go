@@ -158,7 +158,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 		}
 		replaced = append(replaced, *old)
 	}
-	v.expires = expiry(&r.in, replaced, r.m.store.Now())
+	v.expires = expiry(&r.in, replaced, r.m.store.LifetimeStart())
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // the id is taken by a document that this owner can't see
 		return nil, refuse(wire.CodeOwnerConflict, "id",
@@ -205,7 +205,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	}
 	if known.former { // a restored version gets its lifetime as a new memory does
 		isItself := func(d document) bool { return d.ID == known.ID }
-		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself), r.m.store.Now())
+		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself), r.m.store.LifetimeStart())
 		return nil
 	}
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
@@ -226,7 +226,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 // new, permanent, and has replaced nothing yet. Only such a memory may inherit an expiry. Any other permanent memory
 // may be meant to stay.
 func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bool, error) {
-	if known.ExpiresAt != nil || r.m.store.Now().Sub(known.CreatedAt.Time) > secondCallWindow {
+	if known.ExpiresAt != nil || r.m.store.LifetimeStart().Sub(known.CreatedAt.Time) > secondCallWindow {
 		return false, nil
 	}
 	older, err := r.m.predecessors(ctx, []document{*known}, nil)

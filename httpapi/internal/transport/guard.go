@@ -19,9 +19,9 @@ const (
 // Guard checks a client's write on the leader, against the tokens and the rate limits. The node that received the
 // write has authenticated the client, but may not know yet that the token was revoked.
 type Guard struct {
-	state GuardState
-	rates *RateLimits
-	now   func() time.Time
+	state      GuardState
+	rates      *RateLimits
+	expiryTime func() time.Time
 	// secured is true if this node's API needs a token or a certificate even without Tokens.
 	secured bool
 }
@@ -35,8 +35,9 @@ type GuardState interface {
 }
 
 // NewGuard returns a Guard. secured says whether the API needs a token or a certificate even without Tokens.
-func NewGuard(state GuardState, now func() time.Time, secured bool) *Guard {
-	return &Guard{state: state, rates: NewRateLimits(now), now: now, secured: secured}
+// now refills the rate limits, and tokens are checked for expiry against expiryTime.
+func NewGuard(state GuardState, now, expiryTime func() time.Time, secured bool) *Guard {
+	return &Guard{state: state, rates: NewRateLimits(now), expiryTime: expiryTime, secured: secured}
 }
 
 // Admit returns contract.ErrToken if the token is no longer valid, or *contract.OverloadError if the write exceeds a
@@ -68,7 +69,7 @@ func (g *Guard) accepts(w contract.Write) bool {
 		return true // these are not in the state, so the receiving node is trusted
 	}
 	t := FindToken(tokens, w.Token)
-	return t != nil && !Expired(t, g.now())
+	return t != nil && !Expired(t, g.expiryTime())
 }
 
 // FindToken returns the token with that id, or nil.

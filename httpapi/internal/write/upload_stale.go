@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -124,7 +123,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	f := &staleFinder{
 		u:       u,
 		owner:   u.uploader(),
-		beganMs: cmp.Or(u.firstWriteMs, time.Now().UnixMilli()),
+		beganMs: cmp.Or(u.firstWriteMs, u.o.w.opts.Now().UnixMilli()),
 		inFile:  make(map[snippet.Key]bool, len(u.items)),
 		seen:    map[string]bool{},
 		byBatch: map[batchID][]loader.Stored{},

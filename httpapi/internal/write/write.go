@@ -107,6 +107,8 @@ type Options struct {
 	Sharded func() bool
 	// BelowLevel reports whether this node's shard has not reached a format level yet.
 	BelowLevel func(level uint32) bool
+	// Now returns the time against which documents are checked for expiry.
+	Now func() time.Time
 	// MaxTimeout bounds the splitting of one text.
 	MaxTimeout time.Duration
 	Memory     Memory

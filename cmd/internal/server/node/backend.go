@@ -82,7 +82,6 @@ func (b *backend) Tokens() []*command.Token              { return b.shards.Token
 func (b *backend) Leader() contract.LeaderInfo           { return b.group.Leader() }
 func (b *backend) Diverged() error                       { return b.group.Diverged() }
 func (b *backend) Staleness() time.Duration              { return b.group.Staleness() }
-func (b *backend) MajorityTime() time.Time               { return b.group.Now() }
 func (b *backend) NodeID() string                        { return b.group.NodeID() }
 func (b *backend) AppliedPosition() (index, term uint64) { return b.fsm.Applied() }
 func (b *backend) Loading() int                          { return b.fsm.Loading() }

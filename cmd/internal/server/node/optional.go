@@ -28,7 +28,6 @@ var _ interface {
 	FormatLevel() uint32
 	RequireLevel(ctx context.Context, level uint32) error
 	Staleness() time.Duration
-	MajorityTime() time.Time
 } = (*backend)(nil)
 
 // The optional methods of httpapi.Admin.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sys/unix"
@@ -152,6 +153,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		Registerer:       s.registry,
 		Gatherer:         s.registry,
 		Now:              s.now,
+		TimeRange:        s.timeRange,
 		WriteConcurrency: s.config.MaxConcurrentWrites,
 		BodyMemory:       s.budget().bodies,
 		RequestMemory:    s.budget().requests,
@@ -180,6 +182,22 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		}
 	}
 	return o, err
+}
+
+// timeRange is cluster.Group.TimeRange. The parts that need it are made before the group, which may call them while it
+// opens. The node knows only its own clock until then.
+func (s *server) timeRange() (earlier, later time.Time) {
+	if group := s.openedGroup.Load(); group != nil {
+		return group.TimeRange()
+	}
+	now := s.now()
+	return now, now
+}
+
+// expiryTime returns the time against which documents are checked for expiry.
+func (s *server) expiryTime() time.Time {
+	earlier, _ := s.timeRange()
+	return earlier
 }
 
 // maxFiles returns how many files the process may open; 0 if there is no limit.

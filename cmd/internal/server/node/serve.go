@@ -27,6 +27,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -95,6 +96,8 @@ type server struct {
 	backups    *backups.Runner
 	purge      *purge.Runner
 	api        *httpapi.Server
+	// openedGroup is group, for the goroutines that may run before it is set.
+	openedGroup atomic.Pointer[cluster.Group]
 	// ping connects to the Raft port of a node of any shard.
 	ping func(ctx context.Context, addr, node string) error
 	// served receives the error with which the API's accept loop ended.
@@ -402,6 +405,7 @@ func (s *server) openCluster(ctx context.Context) error {
 	s.guard = httpapi.NewGuard(s.shards, options)
 	parts.Admit = s.guard.Admit
 	s.group, err = s.host.OpenGroup(ctx, s.groupOptions(), parts)
+	s.openedGroup.Store(s.group)
 	return err
 }
 

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster"
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -35,7 +34,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Logger:       s.log,
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),
 		CheckModel:   s.checkModel,
-		Now:          func() time.Time { return s.group.Now() }, // the group is opened later
+		Now:          s.expiryTime,
 		MeterRead: httpapi.MeterPeerReads(httpapi.Options{
 			Registerer:    s.registry,
 			RequestMemory: s.budget().requests,

@@ -77,7 +77,8 @@ func (r *Runner) settle(ctx context.Context, in request, doing func(string)) (ui
 	doing("deleting expired documents")
 	return 0, repeat(ctx, func(ctx context.Context) (more bool, err error) {
 		// The coordinator may be in another shard, or of an older release, and its clock may be wrong.
-		deletion, err := r.o.FSM.Expired(ctx, min(in.StartedMs, r.o.Now().UnixMilli()))
+		earlier, _ := r.o.Group.TimeRange()
+		deletion, err := r.o.FSM.Expired(ctx, min(in.StartedMs, earlier.UnixMilli()))
 		if deletion == nil {
 			return false, err
 		}

@@ -57,11 +57,20 @@ func Run(ctx context.Context, config *node.Config, log io.Writer) error {
 // Start starts a node, waits until it accepts writes, and returns its base URL. stop returns what node.Run returned.
 func Start(t *testing.T, config *node.Config, log io.Writer) (base string, stop func() error) {
 	t.Helper()
+	return StartWithClock(t, config, log, time.Now)
+}
+
+// StartWithClock is Start for a node with this wall clock.
+func StartWithClock(
+	t *testing.T, config *node.Config, log io.Writer, now func() time.Time,
+) (base string, stop func() error) {
+	t.Helper()
 	config.DrainTime = drainTime
 	ctx, cancel := context.WithCancel(context.Background())
 	started := make(chan func() error, 1)
 	ended := make(chan error, 1)
-	o := node.Options{Version: version, Log: log, Started: func(groupReady func() error) { started <- groupReady }}
+	o := node.Options{Version: version, Log: log, Now: now}
+	o.Started = func(groupReady func() error) { started <- groupReady }
 	go func() { ended <- node.Run(ctx, config, o) }()
 	stop = func() error {
 		cancel()
