@@ -273,7 +273,7 @@ func startEtcd(tb testing.TB, path string) *database {
 			return tr
 		},
 	}
-	voters := startEtcdVoters(tb, path, false)
+	voters := startEtcdVoters(tb, path, 3, false)
 	for _, m := range voters {
 		db.pids = append(db.pids, m.pid)
 	}

@@ -59,10 +59,10 @@ func startEtcdNode(tb testing.TB, path string, self etcdPeer, all []etcdPeer, fo
 	return m
 }
 
-// startEtcdVoters starts three voters, and returns the leader first.
-func startEtcdVoters(tb testing.TB, path string, forIllness bool) (voters []member) {
+// startEtcdVoters starts that many voters, and returns the leader first.
+func startEtcdVoters(tb testing.TB, path string, count int, forIllness bool) (voters []member) {
 	tb.Helper()
-	peers := newEtcdPeers(tb, 3)
+	peers := newEtcdPeers(tb, count)
 	for _, p := range peers {
 		voters = append(voters, startEtcdNode(tb, path, p, peers, forIllness))
 	}

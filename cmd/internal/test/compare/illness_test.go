@@ -27,6 +27,8 @@ const (
 	recoveryLimit = 30 * time.Second
 	// attemptLimit is the default timeout of one HTTP request. A scenario that retries sooner passes a shorter timeout.
 	attemptLimit = 10 * time.Second
+	// failoverAttemptLimit is the timeout of a write that measures a pause. A write to a lost leader may never return.
+	failoverAttemptLimit = 300 * time.Millisecond
 )
 
 // reportFunc records one system's figure in a row of the table.
@@ -50,7 +52,7 @@ func BenchmarkIllNode(b *testing.B) {
 		run  func(testing.TB, system, reportFunc)
 	}{
 		{"frozen_follower", frozenFollower}, {"frozen_leader", frozenLeader}, {"killed_leader", killedLeader},
-		{"slow_leader", slowLeader}, {"slow_follower", slowFollower}, {"blip", blip},
+		{"five_voters", fiveVoters}, {"slow_leader", slowLeader}, {"slow_follower", slowFollower}, {"blip", blip},
 	} {
 		for column, s := range systems {
 			b.Run(scenario.name+"/"+s.name(), func(b *testing.B) {
@@ -87,7 +89,7 @@ func killedLeader(tb testing.TB, s system, report reportFunc) {
 // strike starts three voters, and sends a signal to voters[voter]. It reports the longest pause of the writes at
 // the third voter, which is healthy. For snipdb, it also reports how long the Go client is held up.
 func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what string, report reportFunc) {
-	voters := s.startVoters(tb)
+	voters := s.startVoters(tb, 3)
 	var turn func() error
 	if s == (snipdbSystem{}) {
 		turn = goClientTurn(tb, voters)
@@ -95,7 +97,7 @@ func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what stri
 	voters[voter].signal(tb, signal)
 	var writes calls
 	var writing sync.WaitGroup
-	write := func() error { return s.put(voters[2], newKey(), 300*time.Millisecond) }
+	write := func() error { return s.put(voters[2], newKey(), failoverAttemptLimit) }
 	writing.Go(func() { writes = repeat(2, 50*time.Millisecond, write) })
 	if turn != nil {
 		turns := repeat(1, 200*time.Millisecond, turn)
@@ -106,6 +108,27 @@ func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what stri
 	}
 	writing.Wait()
 	report(what+": longest pause of writes at a healthy node, in seconds", seconds(writes.longestPause()))
+}
+
+// fiveVoters kills the leader of five voters, of which another one is frozen. It reports the median of five clusters.
+func fiveVoters(tb testing.TB, s system, report reportFunc) {
+	var pauses []time.Duration
+	for range 5 {
+		voters := s.startVoters(tb, 5)
+		write := func() error { return s.put(voters[1], newKey(), failoverAttemptLimit) }
+		voters[4].signal(tb, syscall.SIGSTOP)
+		proctest.Eventually(tb, "four voters take writes", write)
+		voters[0].signal(tb, syscall.SIGKILL)
+		killed := time.Now()
+		proctest.Eventually(tb, "three voters take writes", write)
+		pauses = append(pauses, time.Since(killed))
+		for _, rest := range voters[1:] { // they would take CPU time from the next cluster
+			rest.signal(tb, syscall.SIGKILL)
+		}
+	}
+	slices.Sort(pauses)
+	tb.Logf("pauses: %v", pauses)
+	report("five voters, one frozen: pause of writes when the leader is killed, in seconds", seconds(pauses[2]))
 }
 
 // goClientTurn returns a function that makes a put and three gets, using a Go client with the addresses of all voters
@@ -131,14 +154,14 @@ func goClientTurn(tb testing.TB, voters []member) (turn func() error) {
 }
 
 func slowLeader(tb testing.TB, s system, report reportFunc) {
-	voters := s.startVoters(tb)
+	voters := s.startVoters(tb, 3)
 	voters[0].syncs.Delay(slowSync)
 	writes := repeat(4, 100*time.Millisecond, func() error { return s.put(voters[1], newKey(), attemptLimit) })
 	report("slow leader: writes a second, of 40", fmt.Sprintf("%.1f", float64(len(writes.ends))/illFor.Seconds()))
 }
 
 func slowFollower(tb testing.TB, s system, report reportFunc) {
-	voters := s.startVoters(tb)
+	voters := s.startVoters(tb, 3)
 	write := func() error { return s.put(voters[0], newKey(), attemptLimit) }
 	voters[1].syncs.Delay(slowSync)
 	writes := repeat(2, 20*time.Millisecond, write)

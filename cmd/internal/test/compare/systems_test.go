@@ -22,8 +22,8 @@ import (
 // system is what BenchmarkIllNode needs of a database. Its nodes have their default settings.
 type system interface {
 	name() string
-	// startVoters starts three voters, and returns the leader first.
-	startVoters(tb testing.TB) []member
+	// startVoters starts that many voters, and returns the leader first.
+	startVoters(tb testing.TB, count int) []member
 	// startWithLearner starts one voter, and a learner at the other end of a link.
 	startWithLearner(tb testing.TB, link farLink) (leader, learner member)
 	put(at member, key string, limit time.Duration) error
@@ -106,14 +106,17 @@ func (snipdbSystem) name() string { return "snipdb" }
 
 func snipdbMember(n *proctest.Node) member { return member{url: n.URL, pid: n.Pid(), syncs: n.Syncs} }
 
-func (snipdbSystem) startVoters(tb testing.TB) []member {
-	c := proctest.Start(tb, proctest.Options{Production: true, NodeArgs: func(n *proctest.Node) []string {
+func (snipdbSystem) startVoters(tb testing.TB, count int) []member {
+	c := proctest.Start(tb, proctest.Options{Nodes: count, Production: true, NodeArgs: func(n *proctest.Node) []string {
 		n.Syncs = proctest.NewSyncs(tb)
 		return nil
 	}})
 	leader := c.Leader()
-	followers := c.Others(leader)
-	return []member{snipdbMember(leader), snipdbMember(followers[0]), snipdbMember(followers[1])}
+	voters := []member{snipdbMember(leader)}
+	for _, follower := range c.Others(leader) {
+		voters = append(voters, snipdbMember(follower))
+	}
+	return voters
 }
 
 func (snipdbSystem) startWithLearner(tb testing.TB, link farLink) (leader, learner member) {
@@ -141,7 +144,9 @@ type etcdSystem struct{ path string }
 
 func (etcdSystem) name() string { return "etcd" }
 
-func (e etcdSystem) startVoters(tb testing.TB) []member { return startEtcdVoters(tb, e.path, true) }
+func (e etcdSystem) startVoters(tb testing.TB, count int) []member {
+	return startEtcdVoters(tb, e.path, count, true)
+}
 
 func (e etcdSystem) startWithLearner(tb testing.TB, link farLink) (leader, learner member) {
 	peers := newEtcdPeers(tb, 2)
