@@ -53,7 +53,9 @@ func (f *FSM) Cost(ctx context.Context, c *command.Command, ms int64) (command.C
 	}
 	defer v.Close()
 	e := &estimate{ctx: ctx, view: v, rules: &f.rules, nowMs: ms, scope: ownerOf(c.GetScope())}
-	e.command(c)
+	if !v.isForAnotherShard(c) {
+		e.command(c)
+	}
 	cost := e.cost(c.GetIdempotency() != nil)
 	if e.err != nil {
 		return command.Cost{}, fmt.Errorf("fsm: estimate the cost of a command: %w", e.err)
@@ -62,6 +64,25 @@ func (f *FSM) Cost(ctx context.Context, c *command.Command, ms int64) (command.C
 		return v.replayCost(c, cost)
 	}
 	return cost, nil
+}
+
+// isForAnotherShard reports whether a command changes many documents of an owner, and will get WRONG_SHARD. Such a
+// command must not be refused for its cost. The sender would take that for proof that the idempotency key is unused,
+// although the other shard may have a result under it.
+func (v *View) isForAnotherShard(c *command.Command) bool {
+	m := c.GetMutation()
+	var owner snippet.Owner
+	switch {
+	case m.GetDeleteOwner() != nil && m.GetPlace() == nil: // see checkOwnerIsHere
+		owner = ownerOf(m.GetDeleteOwner().GetOwner())
+	case m.GetPlace().GetInOwnerSlot(): // see checkOwnerSlot
+		owner = ownerOf(c.GetScope())
+	}
+	if v.shard == nil || owner.IsZero() {
+		return false
+	}
+	slot := command.Slot(m.GetCollection(), command.OwnerKey(owner))
+	return !v.shard.decides(slot, m.GetPlace().GetMove())
 }
 
 // replayCost returns the cost of a command whose idempotency key has a stored result, or else runCost. That result may

@@ -283,12 +283,7 @@ func (x *execution) raiseRevisionAbove(revision uint64) error {
 // slot, the returned refusal carries the migration number and this shard's current revision.
 func (x *execution) wrongShard(slot byte, move uint64) error {
 	s := x.sys.shard
-	if s == nil || x.sharding.finishing || s.owns(slot) {
-		return nil
-	}
-	// The number of an earlier migration proves nothing about this one.
-	oldShardHasRefused := move != 0 && move == s.row.GetMove()
-	if contains(s.row.GetArriving(), slot) && oldShardHasRefused {
+	if s == nil || x.sharding.finishing || s.decides(slot, move) {
 		return nil
 	}
 	r := &refusal{
@@ -300,6 +295,13 @@ func (x *execution) wrongShard(slot byte, move uint64) error {
 		r.current = x.revision
 	}
 	return r
+}
+
+// decides reports whether the shard can be sure that data which it lacks in a slot doesn't exist: see wrongShard.
+func (s *shard) decides(slot byte, move uint64) bool {
+	// The number of an earlier migration proves nothing about this one.
+	oldShardHasRefused := move != 0 && move == s.row.GetMove()
+	return s.owns(slot) || contains(s.row.GetArriving(), slot) && oldShardHasRefused
 }
 
 // SlotState says what a shard has of a slot.

@@ -10,7 +10,7 @@ import (
 )
 
 // heldMigration is a migration that moves nothing until finish is called. The owner's slot, which has the document
-// "old", is leaving the source.
+// "old", is leaving the source. Both shards refuse a divisible write that costs any work.
 type heldMigration struct {
 	source, target *node
 	owner          string
@@ -25,13 +25,22 @@ func startHeldMigration(t *testing.T, before func(source *node, owner string)) *
 	}
 	hold := func(n *node) {
 		n.bootstrap()
-		n.intercept = func(n *node, _ contract.Write, c *command.Command) (*command.Result, error) {
+		n.intercept = func(n *node, w contract.Write, c *command.Command) (*command.Result, error) {
 			parts := c.GetPrepare().GetMutations()
 			moves := len(parts) > 0 && parts[0].GetMoveAway() != nil || c.GetMoveKeys() != nil
 			if moves && !m.released.Load() {
 				return nil, &contract.NotAppliedError{Cause: contract.ErrNoLeader}
 			}
 			c.ProposedMs = max(1, c.GetProposedMs())
+			if w.Divisible {
+				cost, err := n.state.Cost(t.Context(), c, c.GetProposedMs())
+				if err != nil {
+					return nil, err
+				}
+				if cost.Work > 0 && !cost.Mandatory {
+					return nil, &contract.CostError{Detail: "too much"}
+				}
+			}
 			return n.apply(c)
 		}
 	}

@@ -147,6 +147,34 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAMigration(t *testing.T) {
 	}
 }
 
+// A node divides a write that is refused for its cost into steps without keys. So the source must not refuse a retry
+// whose result is stored in the target.
+func TestARetryIsNotRefusedForItsCostWhileItsOwnerMoves(t *testing.T) {
+	t.Parallel()
+	m := startHeldMigration(t, func(*node, string) {})
+	m.target.wantChanged(ownersDeletion("answered", m.owner), 0) // as the closing command of a divided request
+	for name, mutation := range map[string]*command.Mutation{
+		"an owner's deletion": {Op: &command.Mutation_DeleteOwner{
+			DeleteOwner: &command.DeleteOwner{Owner: &command.Owner{Type: "agent", Id: m.owner}},
+		}},
+		"a deletion by ids": ownersDeletion("", m.owner, "old").GetMutation(),
+		"an update": {Op: &command.Mutation_PatchDocuments{PatchDocuments: &command.PatchDocuments{
+			Documents: []*command.FoundDocument{{Id: "old", Revision: 1}}, MetadataPatch: []byte(`{"a":1}`),
+		}}},
+	} {
+		send := func(key string) (*command.Result, error) {
+			c := ownersWrite(key, m.owner, mutation)
+			return m.target.shards.ProposeFor(t.Context(), contract.Write{Divisible: true}, c)
+		}
+		if r, err := send("answered"); err != nil || !r.GetReplayed() {
+			t.Errorf("%s: the retry got %v, %v", name, r, err)
+		}
+		if r, err := send("new"); !isTooCostly(err) {
+			t.Errorf("%s: a new request got %v, %v", name, r, err)
+		}
+	}
+}
+
 // The source of a migration may have stored the result of an earlier attempt at a write. Only a refusal during the
 // current migration proves that it hasn't.
 func TestARefusalHoldsOnlyForItsMigration(t *testing.T) {
