@@ -604,7 +604,7 @@ func hitFromProto(m *searchpb.Hit) snippet.Hit {
 		TextScore:    m.TextScore,
 		TitleMatched: m.TitleMatched,
 		Highlights:   convert(m.Highlights, toString),
-		Place:        placeFromProto(m),
+		Place:        snippet.Place{Page: int(m.Page), Slide: int(m.Slide)},
 		Before:       convert(m.Before, neighborFromProto),
 		After:        convert(m.After, neighborFromProto),
 	}

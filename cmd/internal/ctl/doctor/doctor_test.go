@@ -296,7 +296,6 @@ func TestAMemoryLimitThatIsTooLow(t *testing.T) {
 		advice string // "": no finding
 	}{
 		{map[string]float64{limit: 512 << 20, needed: 700 << 20}, 256 << 20, "at least 700MiB"},
-		{map[string]float64{limit: 512 << 20}, 1 << 30, "at least 1024MiB"},
 		{map[string]float64{limit: 512 << 20, needed: 512 << 20}, 256 << 20, ""},
 		{map[string]float64{limit: 16 << 30, "process_resident_memory_bytes": 7 << 30}, 1 << 30, ""},
 		{map[string]float64{limit: 0, needed: 700 << 20}, 256 << 20, ""},

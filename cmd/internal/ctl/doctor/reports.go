@@ -212,7 +212,7 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 
 // ReportOfStatus derives a report from a node's status. A node collects its status through the other nodes' Raft ports,
 // so each unreachable node counts as a failed probe of that port. This is the fallback if the real report is
-// unavailable: that request needs an administrator's token, and older nodes don't support it.
+// unavailable: that request needs an administrator's token.
 func ReportOfStatus(node string, s *wire.Status) wire.Report {
 	report := wire.Report{Node: node}
 	for _, n := range probe.Nodes(s) {
