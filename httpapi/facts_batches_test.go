@@ -32,6 +32,11 @@ const (
 // read faster than a chain. The versions in notes are ordinary documents.
 func (n *node) putHistory(t *testing.T, versions int, notes ...int) {
 	t.Helper()
+	n.putHistoryOf(t, nil, versions, notes...)
+}
+
+func (n *node) putHistoryOf(t *testing.T, owner *wire.Owner, versions int, notes ...int) {
+	t.Helper()
 	var ops []wire.Operation
 	for i := range versions {
 		text := fmt.Sprint("place", i)
@@ -42,7 +47,7 @@ func (n *node) putHistory(t *testing.T, versions int, notes ...int) {
 		if i > 0 {
 			metadata["_snipdb_replaced_by"] = fmt.Sprint("v", (i-1)/2)
 		}
-		doc := &wire.DocumentInput{Content: wire.Content{text}, Metadata: []byte(toJSON(t, metadata))}
+		doc := &wire.DocumentInput{Owner: owner, Content: wire.Content{text}, Metadata: []byte(toJSON(t, metadata))}
 		ops = append(ops, wire.Operation{Op: wire.OpPutDoc, ID: fmt.Sprint("v", i), Doc: doc})
 	}
 	for batch := range slices.Chunk(ops, snippet.MaxBatch) {
@@ -178,6 +183,54 @@ func TestARefusedFactLeavesALongHistoryAlone(t *testing.T) {
 	}
 	if got := n.permanentDocuments(t); got != longHistory+1 {
 		t.Errorf("%d documents are still permanent, want %d", got, longHistory+1)
+	}
+}
+
+//test:long
+func TestAFactThatAQuotaRefusesLeavesALongHistoryAlone(t *testing.T) {
+	n := startNode(t, nil)
+	n.putHistoryOf(t, &wire.Owner{Type: "user", ID: "ana"}, longHistory)
+	n.want(t, 200, nil, "PUT", "/v1/collections/c", fmt.Sprintf(`{"quota":{"documents":%d}}`, longHistory))
+	refused := n.want(t, 403, nil, "POST", rememberPath, replaceHead, wire.HeaderIdempotencyKey, "key").problem(t)
+	if got := n.permanentDocuments(t); refused.Outcome != contract.OutcomeNotApplied || got != longHistory {
+		t.Errorf("the refusal is %+v, and %d documents are still permanent", refused, got)
+	}
+}
+
+// interruptRemember sends replaceHead with these headers, and fails it after its first command.
+func (n *node) interruptRemember(t *testing.T, headers ...string) {
+	var commands atomic.Int32
+	n.onPropose = func(context.Context, *command.Command) error {
+		if commands.Add(1) == 2 {
+			return contract.ErrNoLeader
+		}
+		return nil
+	}
+	n.want(t, 504, nil, "POST", rememberPath, replaceHead, headers...)
+}
+
+//test:long
+func TestARepeatedRememberWithoutAKeyFinishesALongHistory(t *testing.T) {
+	n := startNode(t, nil)
+	n.putHistory(t, longHistory)
+	n.interruptRemember(t)
+	n.remember(t, replaceHead)
+	if got := n.permanentDocuments(t); got != 0 {
+		t.Errorf("%d documents are still permanent", got)
+	}
+}
+
+//test:long
+func TestAReplayOfRememberSparesAVersionThatWasChangedSince(t *testing.T) {
+	n := startNode(t, nil)
+	n.putHistory(t, longHistory)
+	key := []string{wire.HeaderIdempotencyKey, "key"}
+	n.interruptRemember(t, key...)
+	n.remember(t, replaceHead, key...)
+	n.want(t, 200, nil, "PATCH", fmt.Sprint(stepsPath, "/v", longHistory-1), `{"expires_at":null}`)
+	n.remember(t, replaceHead, key...)
+	if got := n.permanentDocuments(t); got != 1 {
+		t.Errorf("%d documents are permanent, want the one that was patched", got)
 	}
 }
 

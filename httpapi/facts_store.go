@@ -288,7 +288,7 @@ func (s *factStore) Write(ctx context.Context, b facts.Batch) (facts.Written, er
 	}
 	o := s.c.write
 	o.Idempotency = nil
-	if b.Role != facts.Early {
+	if b.Role != facts.History {
 		// A refusal is stored under its idempotency key too, so each probe and commit needs its own key. A retry of the
 		// request goes through the same keys. It gets the stored refusals and then the result of the applied commit,
 		// whatever operations it sends.

@@ -24,6 +24,8 @@ type rememberCall struct {
 	fields fields
 	// collisions has the ids under which earlier attempts have failed to create the memory.
 	collisions map[string]bool
+	// commit is the result of the write that has stored the memory, in this request or in an earlier one.
+	commit Written
 
 	// These are set anew for each attempt.
 	m     *memory
@@ -111,6 +113,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 	if err != nil {
 		return nil, err
 	}
+	r.commit = result
 	if result.Replayed { // an earlier request was applied instead of this attempt's operations
 		return r.replayed(result), nil
 	}

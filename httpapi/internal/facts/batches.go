@@ -17,6 +17,9 @@ import (
 //  2. Early batches change the history, oldest versions first, so that a retry can still reach the rest. They name the
 //     revisions that were read. So a late batch changes nothing that has been written since.
 //  3. The commit comes last, because its key marks the request as done.
+//
+// Shorter lifetimes are the exception. If the commit were refused, by a quota for example, former versions would expire
+// for a fact that was never stored. So those that don't fit follow the commit, and a replay of the commit finishes them.
 
 // batchOperations returns the number of operations beyond which a call is divided.
 func batchOperations() int { return int(failpoint.Value(failpoint.FactOperations, snippet.MaxBatch)) }
@@ -28,6 +31,8 @@ type plan struct {
 	main []wire.Operation
 	// history are the operations that may go into early batches, in the order in which they may be applied.
 	history []wire.Operation
+	// shortenings make former versions expire earlier. finishShortening makes up for those that the commit can't hold.
+	shortenings []wire.Operation
 }
 
 // divide returns the operations of the early batches, and those of the commit.
@@ -36,7 +41,8 @@ func (p plan) divide() (early, commit []wire.Operation) {
 	others := slices.Concat(p.history, p.main[inCommit:])
 	room := max(batchOperations()-inCommit, 0)
 	cut := max(len(others)-room, 0)
-	return others[:cut], slices.Concat(p.main[:inCommit], others[cut:])
+	room -= len(others) - cut
+	return others[:cut], slices.Concat(p.main[:inCommit], others[cut:], p.shortenings[:min(room, len(p.shortenings))])
 }
 
 // apply writes a plan, and returns the result of its commit, or that of an earlier request with the same key.
@@ -45,20 +51,55 @@ func (m *memory) apply(ctx context.Context, p plan) (Written, error) {
 	if len(commit) == 0 {
 		return Written{}, nil
 	}
+	// The first command pays for the whole call, so that no rate limit stops it halfway.
+	charge := len(p.main) + len(p.history) + len(p.shortenings)
 	if len(early) == 0 {
-		return m.store.Write(ctx, Batch{Operations: commit, Role: Commit, Charge: len(commit)})
+		return m.store.Write(ctx, Batch{Operations: commit, Role: Commit, Charge: charge})
 	}
-	// The probe pays for the whole call, so that no rate limit stops it halfway.
-	written, err := m.probe(ctx, commit[0], len(early)+len(commit))
+	written, err := m.probe(ctx, commit[0], charge)
 	if err != nil || written.Replayed {
 		return written, err
 	}
-	for ops := range slices.Chunk(early, batchOperations()) {
-		if _, err := m.store.Write(ctx, Batch{Operations: ops, Role: Early}); err != nil {
-			return Written{}, err
-		}
+	if err := m.writeHistory(ctx, early); err != nil {
+		return Written{}, err
 	}
 	return m.store.Write(ctx, Batch{Operations: commit, Role: Commit})
+}
+
+// writeHistory applies operations in as many batches as they need.
+func (m *memory) writeHistory(ctx context.Context, ops []wire.Operation) error {
+	for batch := range slices.Chunk(ops, batchOperations()) {
+		if _, err := m.store.Write(ctx, Batch{Operations: batch, Role: History}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// finishShortening gives the expiry of a committed fact to the former versions for which the commit had no room. It
+// reads the history anew, because the commit may be an earlier request's. It leaves alone what was written after the
+// commit, so a replay or a late attempt undoes nothing.
+func finishShortening(ctx context.Context, s Store, commit Written) error {
+	if len(commit.Stored) < batchOperations() {
+		return nil
+	}
+	fact := document{Document: commit.Stored[0]}
+	if fact.ExpiresAt == nil || fact.ID == "" { // a purge removes the id of a deleted fact
+		return nil
+	}
+	isSpared := func(doc *document) bool {
+		writtenSince := doc.UpdatedAt.After(fact.UpdatedAt.Time)
+		return doc.isSuspended() || writtenSince && outlives(doc.ExpiresAt, fact.ExpiresAt)
+	}
+	_, err := retryConflicts(ctx, func() (struct{}, error) {
+		m := newMemory(s)
+		history, err := m.formerVersions(ctx, []document{fact}, func(doc *document) bool { return !isSpared(doc) })
+		if err != nil {
+			return struct{}{}, err
+		}
+		return struct{}{}, m.writeHistory(ctx, shorten(history, fact.ExpiresAt, isSpared))
+	})
+	return err
 }
 
 // probe returns the result of an earlier request with the same idempotency key, if one was committed. It is also a dry

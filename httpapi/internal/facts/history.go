@@ -270,11 +270,10 @@ func (r *rememberCall) link(
 		return plan{}, err
 	}
 	extended, err := r.restoreHistory(ctx, v, changed)
-	// Both searches have found the newest versions first, and a retry stops at a version that needs no change.
-	slices.Reverse(older)
+	// The search has found the newest versions first, and a retry stops at a version that needs no change.
 	slices.Reverse(extended)
 	// A note that is linked to v before v exists would be current, so relinked belongs to the commit.
-	return plan{main: slices.Concat(ops, relinked), history: slices.Concat(unlinked, older, extended)}, err
+	return plan{main: slices.Concat(ops, relinked), history: slices.Concat(unlinked, extended), shortenings: older}, err
 }
 
 // copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
@@ -345,22 +344,26 @@ func (r *rememberCall) expireHistory(
 		return nil, nil
 	}
 	// If a remembered version expires no later than v, so do its predecessors, and the search can stop there. A note
-	// doesn't limit the lifetime of its predecessors, so the search continues past a note.
-	livesTooLong := func(doc *document) bool {
-		return outlives(doc.ExpiresAt, v.expires) && withID(suspended, doc.ID) == nil
+	// doesn't limit the lifetime of its predecessors, so the search continues past a note. Nor does it stop if the
+	// call may repeat one that has stored and linked v, but has shortened only a part of the history.
+	mayRepeat := r.keepsText(v) && len(linked) == 0
+	isSuspended := func(doc *document) bool { return withID(suspended, doc.ID) != nil }
+	mayHideLonger := func(doc *document) bool {
+		return !isSuspended(doc) && (!doc.remembered || outlives(doc.ExpiresAt, v.expires) || mayRepeat)
 	}
-	mayHideLonger := func(doc *document) bool { return !doc.remembered || livesTooLong(doc) }
 	history, err := r.m.formerVersions(ctx, v.roots(linked), mayHideLonger)
-	if err != nil {
-		return nil, err
-	}
-	var ops []wire.Operation
+	return shorten(history, v.expires, isSuspended), err
+}
+
+// shorten returns the operations that give an expiry to the former versions that outlive it, unless they are spared.
+func shorten(history []document, expiry *wire.Time, isSpared func(*document) bool) (ops []wire.Operation) {
 	for i := range history {
-		if history[i].isOwnVersion() && livesTooLong(&history[i]) {
-			ops = append(ops, linkUntil(history[i].link, &history[i], v.expires))
+		doc := &history[i]
+		if doc.isOwnVersion() && outlives(doc.ExpiresAt, expiry) && !isSpared(doc) {
+			ops = append(ops, linkUntil(doc.link, doc, expiry))
 		}
 	}
-	return ops, nil
+	return ops
 }
 
 // roots returns the memories whose histories v takes over: linked, and the stored document with v's id.

@@ -35,6 +35,7 @@ func (r *rememberCall) replayOr(ctx context.Context, v *version, refusal error) 
 	written, err := r.m.store.Write(ctx, Batch{Operations: []wire.Operation{put}, Role: Probe, Charge: 1})
 	switch {
 	case err == nil:
+		r.commit = written
 		return r.replayed(written), nil
 	case errors.Is(err, ErrConflict) && !written.Replayed:
 		return nil, refusal
