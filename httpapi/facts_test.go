@@ -202,3 +202,13 @@ func TestAListOfAPeriodIsNotHiddenByNewerDocuments(t *testing.T) {
 	}
 	n.wantFacts(t, `{"by_saved":true,"created_before":"2020-03-04T00:00:00Z"}`, "old")
 }
+
+// The id that the text would get is that of the replaced fact, whose text has been overwritten.
+func TestAFirstTextMayReplaceTheTextThatHasOverwrittenIt(t *testing.T) {
+	n := startNode(t, nil)
+	id := n.remember(t, `{"text":"Lyon"}`).ID
+	n.remember(t, `{"text":"Rome","id":"`+id+`"}`)
+	n.remember(t, replacement("Lyon", id))
+	n.wantFacts(t, `{}`, "Lyon")
+	n.wantFacts(t, `{"history":true,"ids":["`+id+`"]}`, "Rome")
+}

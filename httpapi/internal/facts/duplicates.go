@@ -127,7 +127,8 @@ func (r *rememberCall) newID(sameText []document, access Access) string {
 	for n := 0; ; n++ {
 		name := fmt.Appendf(nil, "%q %d", string(keyOf(r.hashes.composed, r.in.Owner)), n)
 		id := uuid.NewHash(hmac.New(sha256.New, secret), uuid.Nil, name, customVersion).String()
-		if !r.collisions[id] && withID(sameText, id) == nil {
+		isTaken := r.collisions[id] || withID(sameText, id) != nil || slices.Contains(r.in.Replaces, id)
+		if !isTaken {
 			return id
 		}
 	}
