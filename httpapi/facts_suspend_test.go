@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"maps"
 	"math"
@@ -269,4 +270,22 @@ func (m *tripModel) check() {
 	if !maps.Equal(got, m.days) {
 		m.t.Errorf("the current facts and their days are %v, want %v", got, m.days)
 	}
+}
+
+// The first call restores the fact, and its notes advise the second. That is no correction in two calls, whose fact
+// would inherit a lifetime, even though the restored fact is only a minute old.
+func TestAFactThatIsRestoredInTwoCallsStaysPermanent(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/lyon", toJSON(t, map[string]any{
+		"content":    "Lyon",
+		"metadata":   map[string]string{"text_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte("Lyon")))},
+		"created_at": time.Now().Add(-time.Minute),
+	}))
+	n.remember(t, `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`)
+	n.remember(t, `{"text":"Lyon"}`)
+	got := n.remember(t, `{"text":"Lyon","replaces":["rome"],"keep_permanent":true}`)
+	if got.ID != "lyon" || got.ExpiresAt != nil {
+		t.Errorf("the response is %+v", got)
+	}
+	n.wantFacts(t, `{}`, "Lyon")
 }

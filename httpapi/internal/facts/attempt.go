@@ -213,7 +213,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	}
 	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
 	if onlyAddsLinks && v.expires != nil {
-		v.inheritsLifetime, err = r.isFromFirstCall(ctx, known)
+		v.inheritsLifetime, err = r.isFromFirstCall(ctx, known, replaced)
 		if err != nil || v.inheritsLifetime {
 			return err
 		}
@@ -228,8 +228,13 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 // isFromFirstCall reports whether known seems to come from the first call of a correction (see secondCallWindow): it is
 // new, permanent, and has replaced nothing yet. Only such a memory may inherit an expiry. Any other permanent memory
 // may be meant to stay.
-func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document) (bool, error) {
+func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document, replaced []document) (bool, error) {
 	if known.ExpiresAt != nil || r.m.store.LifetimeStart().Sub(known.CreatedAt.Time) > secondCallWindow {
+		return false, nil
+	}
+	// A correction is newer than what it corrects. An older fact is coming back, as the home does after a trip.
+	isNewer := func(old document) bool { return old.CreatedAt.After(known.CreatedAt.Time) }
+	if r.in.KeepPermanent && slices.ContainsFunc(replaced, isNewer) {
 		return false, nil
 	}
 	older, err := r.m.predecessors(ctx, []document{*known}, nil)
