@@ -23,7 +23,6 @@ func TestCompare(t *testing.T) {
 		"other subjects":   {probe.Setting, seen{Value: "a"}, seen{Subject: "x", Value: "b"}, OK, "agree"},
 		"an error":         {probe.BackupStore, seen{Value: "a"}, seen{Error: "denied"}, Fail, "denied"},
 		"a slow store":     {probe.BackupStore, seen{}, seen{Error: "late", TimedOut: true}, Warn, "late"},
-		"an open node":     {probe.Access, seen{}, seen{Error: "it is off"}, Warn, "it is off"},
 		"a later probe":    {"new", seen{}, seen{Error: "bad"}, Warn, "bad"},
 		"a stopped peer":   {probe.RaftPort, seen{Peer: "up"}, seen{Peer: "down", Error: "refused"}, OK, "reach"},
 		"dropped packets": {
@@ -38,6 +37,15 @@ func TestCompare(t *testing.T) {
 		if len(got) != 1 || got[0].Verdict != c.want || !strings.Contains(got[0].Found, c.found) {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+// A verdict of fail would change the exit code.
+func TestAnOpenNodeGetsAWarningWithAdvice(t *testing.T) {
+	report := wire.Report{Node: "n1", Observations: []wire.Observation{{Name: probe.Access, Error: "it is off"}}}
+	got := Compare([]wire.Report{report}, nil)
+	if len(got) != 1 || got[0].Verdict != Warn || !strings.Contains(got[0].Advice, "--root-token-file") {
+		t.Errorf("the checks are %+v", got)
 	}
 }
 
