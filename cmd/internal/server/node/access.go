@@ -13,7 +13,7 @@ import (
 
 // A node without TLS and without a root token requires authentication only while the cluster has a token. So it can
 // become open in several ways: by a revocation at any node, by a restore or a recovery of the default shard, or by a
-// start with other settings. This file reports the result, whatever its cause.
+// start with other settings. This file reports that, except after a start on loopback (see newAccessLog).
 
 // accessInterval is how often a node looks whether the cluster has tokens.
 const accessInterval = time.Second
