@@ -220,7 +220,8 @@ func TestANodeWithoutKeepPermanentStillReplacesPermanentMemories(t *testing.T) {
 	a.has("Lyon", "Porto>Lyon", "Rome")
 
 	// The call gives no days, but its text is stored with a lifetime, which the node would pass on to Lyon.
-	a.replace("Rome", lyon)
+	// The repetition prevents that by making the text permanent.
+	a.stores(toolInput{"text": "Rome", "replaces": lyon}, rome, `!"expires"`)
 	if expiry := m.expiry(lyon); !expiry.IsZero() {
 		t.Errorf("the permanent memory expires at %v", expiry)
 	}
