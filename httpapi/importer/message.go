@@ -58,6 +58,17 @@ func (f fields) speaker() (name, field string) {
 	return f[field].person(2), field
 }
 
+// isMessageWithoutText reports whether the fields are those of a message in a chat with a model that has nothing to
+// read, such as one that only calls a tool. Some programs omit the content of such a message instead of writing null.
+func (f fields) isMessageWithoutText() bool {
+	if !slices.Contains(chatRoles, strings.ToLower(f["role"].text)) {
+		return false
+	}
+	content, hasContent := f["content"]
+	callsTool := f["tool_calls"].json != nil || f["function_call"].json != nil
+	return (hasContent || callsTool) && !hasText(content)
+}
+
 // person returns the name in a text, or in an object that has it at most so many levels deep.
 func (v value) person(levels int) string {
 	if v.json == nil {

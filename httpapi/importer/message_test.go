@@ -2,6 +2,7 @@ package importer
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -205,6 +206,45 @@ func TestAZoneIsNeverTakenForUTC(t *testing.T) {
 			if got != want || want == "" && !strings.Contains(string(doc.Metadata), date) {
 				t.Errorf("%s, %q: got %q and %s, want %q", name, zone, got, doc.Metadata, want)
 			}
+		}
+	}
+}
+
+func TestMessagesWithoutATextAreSkippedAndCounted(t *testing.T) {
+	const call = `{"name":"weather","arguments":"{\"city\": \"Lyon\"}"}`
+	const calls = `"tool_calls":[{"id":"c1","type":"function","function":` + call + `}]`
+	for _, message := range []string{
+		`{"role":"assistant","content":null,` + calls + `}`,
+		`{"role":"assistant","content":"","refusal":null,` + calls + `}`,
+		`{"role":"assistant",` + calls + `}`,
+		`{"role":"assistant","content":null,"function_call":` + call + `}`,
+		`{"role":"tool","tool_call_id":"c1","content":""}`,
+	} {
+		messages := []string{`{"role":"user","content":"Cold?"}`, message, `{"role":"assistant","content":"Yes."}`}
+		list := "[" + strings.Join(messages, ",") + "]"
+		for _, content := range []string{list, `{"messages":` + list + `}`, strings.Join(messages, "\n")} {
+			result, err := ReadFile("chat.json", []byte(content), Options{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			isCounted := slices.Contains(result.LeftOut, Omission{"records without a text", 1})
+			if len(result.Documents) != 2 || result.Failures != nil || !isCounted {
+				t.Errorf("%s: %d documents, failures %v, left out %v",
+					content, len(result.Documents), result.Failures, result.LeftOut)
+			}
+		}
+	}
+}
+
+func TestARoleAloneExcusesNoMissingText(t *testing.T) {
+	for content, o := range map[string]Options{
+		`[{"role":"user","age":7}]`:                     {},
+		`[{"role":"pilot","content":null}]`:             {},
+		`[{"role":"user","content":"Cold?","note":""}]`: {Text: []string{"note"}},
+	} {
+		result, err := ReadFile("f.json", []byte(content), o)
+		if err == nil && len(result.Failures) != 1 {
+			t.Errorf("%s: %+v", content, result)
 		}
 	}
 }

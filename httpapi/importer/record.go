@@ -325,6 +325,7 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	if err != nil {
 		return doc, err
 	}
+	isEmptyMessage := rec.fields.isMessageWithoutText() // before choose removes the text from the fields
 	switch {
 	case rec.doc != nil:
 		doc = in.splitContent(rec)
@@ -356,6 +357,9 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	if isBlank && !idIsText {
 		switch {
 		case rec.optional:
+			return doc, ErrSkip
+		case doc.Title == "" && isEmptyMessage:
+			in.Note("messages without a text, such as calls of tools, are skipped")
 			return doc, ErrSkip
 		case doc.Title == "":
 			return doc, fmt.Errorf("it has no text; name the field that has it with --text (there are %s)",
