@@ -52,6 +52,7 @@
 /**
  * @typedef {{
  *   text?: string, vector?: number[], syntax?: string, mode?: string, filter?: unknown, owners?: Owner[],
+ *   now?: string,
  *   min_relevance?: number, typos?: boolean, understand?: boolean, highlight?: boolean, limit: number, offset?: number,
  * }} SearchRequest
  */

@@ -5,7 +5,7 @@ import { loadOne, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
-import { ago, count, counted, duration, nameClass, ownerName } from "./format.js";
+import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
 import { address, beginning, excerpts, formerMark, list, tagButtons } from "./hits.js";
 import { resting } from "./live.js";
 import { requestAsCode } from "./request.js";
@@ -188,6 +188,7 @@ export function collectionPage(name, params, tools) {
       mode: mode === "hybrid" ? undefined : mode,
       typos: typos ? undefined : false,
       highlight: true,
+      now: localNow(),
       ...common(),
     };
     const prefix = typing && mode !== "vector" ? unfinishedWord(text) : undefined;
@@ -432,7 +433,7 @@ export function collectionPage(name, params, tools) {
       ),
       showsRequest && sent && requestAsCode(name, sent, tools),
       corrected(response.corrections ?? []),
-      response.understood && h("p.corrections", null, understood(response.understood)),
+      response.understood && h("p.corrections", null, understood(response.understood, sent?.now)),
       response.warning && h("p.note", null, response.warning),
       response.unembedded > 0 &&
         h(
@@ -450,12 +451,13 @@ export function collectionPage(name, params, tools) {
     return conditions.some((c) => c.field) ? "Try it without the filters." : "Try other words.";
   }
 
-  /** @param {import("./api.js").Understood} found */
-  function understood({ speakers = [], around }) {
+  /** @param {import("./api.js").Understood} found @param {string} [now] that of the request */
+  function understood({ speakers = [], around }, now) {
     const parts = speakers.map((name) => `the speaker ${name}`);
     if (around) {
-      const lastDay = new Date(Date.parse(around.to) - 1).toISOString();
-      parts.push(`the period ${around.from.slice(0, 10)} to ${lastDay.slice(0, 10)}`);
+      const firstDay = dayAt(Date.parse(around.from), now);
+      const lastDay = dayAt(Date.parse(around.to) - 1, now);
+      parts.push(`the period ${firstDay} to ${lastDay}`);
     }
     return `Understood ${parts.join(" and ")}.`;
   }

@@ -55,6 +55,24 @@ export function ago(time) {
   return seconds < 30 * 86400 ? `${span(seconds)} ago` : date.format(new Date(time));
 }
 
+/** The current time with the browser's offset, as a search's `now` takes it: 2026-05-08T18:00:00+09:00. */
+export function localNow() {
+  const now = new Date();
+  const eastMs = -now.getTimezoneOffset() * 60_000;
+  const offset = (eastMs < 0 ? "-" : "+") + new Date(Math.abs(eastMs)).toISOString().slice(11, 16);
+  return new Date(now.getTime() + eastMs).toISOString().slice(0, 19) + offset;
+}
+
+/**
+ * The date of an instant in the offset of a search's `now`, or in UTC without one. The node counts all days in that
+ * fixed offset, so the browser's zone would give wrong dates for a period on the other side of a clock change.
+ * @param {number} ms @param {string} [now] a result of localNow
+ */
+export function dayAt(ms, now) {
+  const eastMs = now ? Date.parse(`${now.slice(0, 19)}Z`) - Date.parse(now) : 0;
+  return new Date(ms + eastMs).toISOString().slice(0, 10);
+}
+
 /** @param {string} time */
 export const moment = (time) => exact.format(new Date(time));
 

@@ -270,6 +270,28 @@ await page.locator("mark", { hasText: "oil" }).first().waitFor();
 await page.getByLabel("Least relevance").selectOption("0.8");
 await see(page, "Try it with any relevance.");
 
+// Dates are the browser's days, on both sides of UTC, and also across a clock change.
+for (const [timezoneId, now] of [
+  ["America/Los_Angeles", "2021-01-10T18:00:00-08:00"],
+  ["Asia/Kolkata", "2021-01-10T02:00:00+05:30"],
+]) {
+  for (const day of ["08", "09", "10"]) {
+    const chat = { title: `January ${day}`, content: "We met.", created_at: now.replace("-10T", `-${day}T`) };
+    await api("PUT", `days/docs/${day}`, chat);
+  }
+  const abroad = await open(url, { timezoneId });
+  await abroad.clock.setFixedTime(new Date(now));
+  await go(abroad, "#/days?q=met+yesterday", "days");
+  await see(abroad, "Understood the period 2021-01-09 to 2021-01-09.");
+  assert.equal(await abroad.locator("a.hit").first().innerText(), "January 09");
+  await abroad.getByRole("button", { name: "Show the request" }).click();
+  await see(abroad, `"now":"${now}"`);
+  await go(abroad, "#/days?q=met+in+July+2020", "days");
+  await see(abroad, "Understood the period 2020-07-01 to 2020-07-31.");
+  await abroad.context().close();
+}
+await api("DELETE", "days");
+
 // No figure wraps, whatever the font.
 await go(page, "#/notes?q=hoist", "notes");
 await page.locator(".relevance").waitFor();
