@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -156,6 +157,10 @@ func (x *exchange) authorize() error {
 	case who.role > r.Role:
 		return apierr.New(wire.CodeForbidden, "", "the token's role does not allow this")
 	case len(who.collections) > 0 && x.collection != "" && !slices.Contains(who.collections, x.collection):
+		if r.API == apiQdrant && qdrantname.Shown(x.collection) != x.collection {
+			return apierr.New(wire.CodeForbidden, "",
+				"the token is not for this collection, which is stored as %s: a token must have that name", x.collection)
+		}
 		return apierr.New(wire.CodeForbidden, "", "the token is not for this collection")
 	case r.Whole && (!who.owner.IsZero() || len(who.collections) > 0 && x.collection == ""):
 		return apierr.New(wire.CodeForbidden, "", "this is about more than the token's collections and owner")

@@ -221,7 +221,6 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		{del, `{}`, 400, "filter is needed"},
 		{del, `{"filter":{"must":[{"key":"i","geo_radius":{"radius":1}}]}}`, 400, "geo"},
 		{del, `{"filter":{"must":[{"nested":{"key":"a","filter":{}}}]}}`, 400, "nested"},
-		{del, `{"filter":{"must":[{"key":"i","values_count":{"gt":1}}]}}`, 400, "values_count"},
 		{del, `{"filter":{"must":[{"key":"i","is_empty":false,"match":{"value":1}}]}}`, 400, "is_empty"},
 		{del, `{"filter":{"must":[{"key":"i","match":{"phrase":"a b"}}]}}`, 400, "phrase"},
 		{del, `{"filter":{"must":[{"has_vector":""}]}}`, 400, "has_vector"},

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -288,7 +289,7 @@ func (x *exchange) checkPath() error {
 		}
 		switch p.Key {
 		case "collection":
-			x.collection, err = text, snippet.ValidateName(p.Key, text)
+			x.collection, err = x.route.storedCollection(text)
 		case "id":
 			x.id, err = text, snippet.ValidateID(p.Key, text)
 		case "index":
@@ -309,6 +310,16 @@ func (x *exchange) checkPath() error {
 		}
 	}
 	return nil
+}
+
+// storedCollection returns the name under which the collection in a path is stored. Everything after checkPath, and so
+// the check of a token's collections, sees only that name.
+func (r *route) storedCollection(name string) (string, error) {
+	const param = "collection"
+	if r.API == apiQdrant {
+		return qdrantname.Stored(param, name)
+	}
+	return name, snippet.ValidateName(param, name)
 }
 
 // owner parses owner_type and owner_id: both or none. A token for one owner needs none.

@@ -8,12 +8,17 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // droppedSparse is the sparse vector that mem0 declares whether it uses it or not. It is accepted and dropped.
 const droppedSparse = "bm25"
+
+// placeholderVector is the name of the vector of a collection without vectors. The state machine requires a dimension
+// for every collection of points, so such a collection gets a vector that Qdrant's API neither shows nor accepts.
+const placeholderVector = "_snipdb_none"
 
 // distances are Qdrant's names of the metrics.
 var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot: "Dot", snippet.Euclidean: "Euclid"}
@@ -53,7 +58,7 @@ func (r *Request) ListCollections(ctx context.Context) error {
 			for _, coll := range page {
 				after = coll.Name
 				if len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name) {
-					names = append(names, map[string]string{"name": coll.Name})
+					names = append(names, map[string]string{"name": qdrantname.Shown(coll.Name)})
 				}
 			}
 			if len(page) < snippet.MaxPage {
@@ -107,12 +112,18 @@ func (r *Request) GetCollection(ctx context.Context) error {
 			return err
 		}
 		vectors := object{"size": rd.coll.Dimension, "distance": distances[rd.coll.Metric]}
-		if rd.coll.VectorName != "" {
+		vectorCount := n
+		switch rd.coll.VectorName {
+		case "":
+		case placeholderVector:
+			vectors = object{}
+			vectorCount = 0
+		default:
 			vectors = object{rd.coll.VectorName: vectors}
 		}
 		return r.value(object{
 			"status": "green", "optimizer_status": "ok", "segments_count": 1, "payload_schema": indexes,
-			"points_count": n, "vectors_count": n, "indexed_vectors_count": n,
+			"points_count": n, "vectors_count": vectorCount, "indexed_vectors_count": vectorCount,
 			"config": object{
 				"params": object{
 					"vectors": vectors, "shard_number": 1, "replication_factor": 1, "write_consistency_factor": 1,
@@ -140,7 +151,9 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 	if err := r.decode(ctx, &in, &in.Rest, collectionTuning...); err != nil {
 		return err
 	}
-	delete(in.Sparse, droppedSparse)
+	if !declaresNoVector(in.Vectors) { // without a dense vector, the application depends on the sparse one
+		delete(in.Sparse, droppedSparse)
+	}
 	if len(in.Sparse) > 0 {
 		return unserved("sparse_vectors", "sparse vectors")
 	}
@@ -151,7 +164,8 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	exists := apierr.New(wire.CodeAlreadyExists, "", "Wrong input: Collection `%s` already exists!", r.Collection)
+	name := qdrantname.Shown(r.Collection)
+	exists := apierr.New(wire.CodeAlreadyExists, "", "Wrong input: Collection `%s` already exists!", name)
 	err = r.apply(ctx, func() (*command.Result, error) {
 		m, err := r.Write.Build.PutCollection(settings)
 		if err != nil {
@@ -172,8 +186,25 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 	return err
 }
 
-// parseVectors returns the settings of a collection with these vectors: {"size", "distance"}, or one name with that.
+// declaresNoVector reports whether the settings of a new collection's dense vectors are absent or an empty object.
+func declaresNoVector(vectors jsontext.Value) bool {
+	return absent(vectors) || vectors.Kind() == '{' && open(vectors).PeekKind() == '}'
+}
+
+// hasVector reports whether a collection has a vector of that name.
+func hasVector(coll *snippet.Collection, name string) bool {
+	return name == coll.VectorName && name != placeholderVector
+}
+
+// parseVectors returns the settings of a collection with these vectors: {"size", "distance"}, one name with that, or
+// none.
 func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
+	if declaresNoVector(vectors) {
+		return pointSettings(placeholderVector, 1, snippet.Dot), nil
+	}
+	if vectors.Kind() != '{' {
+		return nil, apierr.Field("vectors", "must be an object")
+	}
 	name := ""
 	if named := member(vectors, "size").Kind() != '0'; named {
 		// The settings are one level down, under the vector's name.
@@ -185,7 +216,7 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 			return true
 		})
 		if count != 1 {
-			return nil, unserved("vectors", "collections with several dense vectors, or with none")
+			return nil, unserved("vectors", "collections with several dense vectors")
 		}
 	}
 	size, _ := keyword(member(vectors, "size")).(int64)
@@ -207,12 +238,17 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 	}
 	for metric, known := range distances {
 		if known == distance {
-			return &wire.CollectionInput{
-				Dimension: new(int(size)), Metric: new(string(metric)), Embedder: new(""), PointVector: &name,
-			}, nil
+			return pointSettings(name, int(size), metric), nil
 		}
 	}
 	return nil, apierr.Field("vectors.distance", "is %.40q, and snipdb serves Cosine, Dot and Euclid", distance)
+}
+
+// pointSettings returns the settings of a collection of points.
+func pointSettings(vectorName string, dimension int, metric snippet.Metric) *wire.CollectionInput {
+	return &wire.CollectionInput{
+		Dimension: &dimension, Metric: new(string(metric)), Embedder: new(""), PointVector: &vectorName,
+	}
 }
 
 // UpdateCollection accepts changes to the tuning, and ignores them.

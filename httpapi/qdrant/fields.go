@@ -20,11 +20,16 @@ type field struct {
 	next map[step]*field
 	// target is nil unless a condition names the path that ends here.
 	target *target
+	// needsCounts is set if a condition values_count names that path.
+	needsCounts bool
 
 	// The rest describes the loaded payload. An array at the path stands for its elements in values.
 	present bool
 	filled  bool // there is something other than null and []
 	values  []value
+	// counts has a number for each value at the path: the length of an array, 0 for null, and otherwise 1. It is only
+	// kept if a condition has set needsCounts.
+	counts []int
 }
 
 // value is a value in a payload.
@@ -79,6 +84,7 @@ func (s *fields) load(payload jsontext.Value) {
 		f.present = false
 		f.filled = false
 		f.values = nil
+		f.counts = nil
 	}
 	s.present = s.present[:0]
 	s.visit(&s.root, payload)
@@ -121,11 +127,19 @@ func (s *fields) note(f *field, v jsontext.Value) {
 	if !absent(v) && string(v) != "[]" {
 		f.filled = true
 	}
+	before := len(f.values)
 	if v.Kind() != '[' {
 		f.values = append(f.values, value{raw: v, keyword: keyword(v)})
 	}
 	for _, element := range elements(v) {
 		f.values = append(f.values, value{raw: element, keyword: keyword(element)})
+	}
+	if f.needsCounts {
+		count := len(f.values) - before
+		if absent(v) {
+			count = 0
+		}
+		f.counts = append(f.counts, count)
 	}
 }
 

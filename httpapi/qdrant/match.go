@@ -133,7 +133,7 @@ func noneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (
 	}, err
 }
 
-// bounds is a range of numbers or of times.
+// bounds is a range of numbers, of times, or of counts.
 type bounds struct {
 	GT   jsontext.Value `json:"gt"`
 	GTE  jsontext.Value `json:"gte"`
@@ -183,6 +183,26 @@ func (b *bounds) compile(at string, f *field) (condition, error) {
 		to = high.UTC().AddDate(0, 0, 3).Format(time.DateOnly)
 	}
 	return span.condition(passes, fmt.Sprintf("[%q,%q]", from, to)), nil
+}
+
+// compileCount compiles values_count, which holds if one of the field's counts is within the bounds. A missing field
+// has the count 0. No index has counts, so nothing is pushed down.
+func (b *bounds) compileCount(at string, f *field) (condition, error) {
+	if err := b.Rest.refuse(at + "."); err != nil {
+		return condition{}, err
+	}
+	passes, _, _, ok := within(b, parseNumber, cmp.Compare[float64])
+	if !ok {
+		return condition{}, apierr.Field(at, "needs bounds that are numbers")
+	}
+	isWithin := func(count int) bool { return passes(strconv.AppendInt(nil, int64(count), 10)) }
+	f.needsCounts = true
+	return condition{holds: func(*point) bool {
+		if !f.present {
+			return isWithin(0)
+		}
+		return slices.ContainsFunc(f.counts, isWithin)
+	}}, nil
 }
 
 // condition returns the condition of a range. between is the operand of the $between that is pushed down.

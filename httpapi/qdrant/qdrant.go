@@ -66,6 +66,7 @@ type View interface {
 
 // Request is an authorized request. Its exported methods are the handlers of the routes.
 type Request struct {
+	// Collection is the stored name, which package qdrantname derives from the name in the path.
 	Collection string
 	// Element is the last element of a path that names a point, or the field of an index.
 	Element string

@@ -48,7 +48,7 @@ func (w *withParts) parse(ctx context.Context, coll *snippet.Collection, payload
 		}
 	}
 	for _, name := range names {
-		if name != coll.VectorName {
+		if !hasVector(coll, name) {
 			return out, noVector("with_vector", name, coll)
 		}
 		out.vector = true
@@ -86,6 +86,10 @@ func (w *withParts) parse(ctx context.Context, coll *snippet.Collection, payload
 // noVector is the error for the name of a vector that the collection lacks. It has Qdrant's words, which LlamaIndex
 // looks for before it tries the other name.
 func noVector(field, name string, coll *snippet.Collection) error {
+	if coll.VectorName == placeholderVector {
+		return apierr.New(wire.CodeInvalidField, field,
+			"Wrong input: Not existing vector name error: %.100s; the collection has no vectors", name)
+	}
 	if name == "" {
 		return apierr.New(wire.CodeInvalidField, field,
 			"Wrong input: Collection requires specified vector name in the request, available names: %s", coll.VectorName)

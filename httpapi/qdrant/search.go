@@ -173,7 +173,7 @@ func (in *searchInput) parse(ctx context.Context, coll *snippet.Collection, isQu
 	switch {
 	case q.vector == nil && !onlyFilters:
 		return nil, apierr.Field(field, "needs a vector")
-	case q.vector != nil && name != coll.VectorName:
+	case q.vector != nil && !hasVector(coll, name):
 		return nil, noVector("using", name, coll)
 	}
 	s := &search{offset: capped(in.Offset), above: float32(math.Inf(-1)), exact: in.Params.Exact, mmr: q.mmr}

@@ -29,7 +29,7 @@ func (f *filter) withoutShorthand(at string) (*filter, error) {
 	if !f.IsEmpty.isShorthand() && !f.IsNull.isShorthand() {
 		return f, nil
 	}
-	hasOtherTest := f.Match != nil || f.Range != nil || f.IsEmpty != nil && f.IsNull != nil
+	hasOtherTest := f.valueTests() > 0 || f.IsEmpty != nil && f.IsNull != nil
 	if f.Key == nil || hasOtherTest {
 		return nil, apierr.Field(at, "needs a key and no other test beside a boolean is_empty or is_null")
 	}

@@ -88,7 +88,7 @@ func (v vectorInput) dense(field string, coll *snippet.Collection) (wire.Floats,
 	if v.values == nil {
 		return nil, nil
 	}
-	if v.name != coll.VectorName {
+	if !hasVector(coll, v.name) {
 		return nil, noVector(field, v.name, coll)
 	}
 	if err := checkDimension(field, v.values, coll); err != nil {

@@ -43,9 +43,9 @@ PATHS += ["x.y", "a[].b.c"]
 
 
 class Generator:
-    """Makes random operations for one collection."""
+    """Makes random operations for one collection. vector_name is None if the collection has no vectors."""
 
-    def __init__(self, rng: random.Random, vector_name: str) -> None:
+    def __init__(self, rng: random.Random, vector_name: str | None) -> None:
         self.rng = rng
         self.vector_name = vector_name
 
@@ -75,6 +75,8 @@ class Generator:
         return [self.rng.uniform(-1, 1) for _ in range(DIMENSION)]
 
     def named(self, vector: object) -> object:
+        if self.vector_name is None:
+            return {}
         return {self.vector_name: vector} if self.vector_name else vector
 
     def bounds(self, values: list[Any]) -> Json:
@@ -98,6 +100,7 @@ class Generator:
             *[lambda: {"key": key, "match": self.match()}] * 6,
             lambda: {"key": key, "range": self.bounds(NUMBERS)},
             lambda: {"key": key, "range": self.bounds(TIMES[1:6])},
+            *[lambda: {"key": key, "values_count": self.bounds([0, 1, 2, 3])}] * 2,
             *[lambda: {rng.choice(["is_empty", "is_null"]): {"key": key}}] * 2,
             lambda: {"has_id": self.some(self.id, 0, 15)},
         ]
@@ -155,8 +158,9 @@ class Generator:
             ("delete_payload", {"keys": self.rng.sample([*NAMES, "text"], 2), "points": self.points()}),
             ("delete_payload", {"keys": self.rng.sample(["a", "b.a", "a[].b", '"x.y"'], 2), "points": self.points()}),
             ("clear_payload", {"points_selector": self.points()}),
-            ("update_vectors", {"points": vectors}),
         ]
+        if self.vector_name is not None:
+            operations.append(("update_vectors", {"points": vectors}))
         return self.rng.choice(operations)
 
     def read(self) -> Operation:
@@ -171,10 +175,14 @@ class Generator:
             "offset": rng.choice([0, 0, 2]),
             "score_threshold": rng.choice([None, None, rng.uniform(0, 1.5)]),
         }
-        operations: list[Operation] = [
+        only_filter: Operation = ("query_points", {**query, "query": None, "score_threshold": None})
+        nearest: list[Operation] = [
             *[("query_points", query)] * 3,
             ("query_points", {**query, "limit": 5, "query": models.NearestQuery(nearest=self.vector(), mmr=mmr)}),
-            ("query_points", {**query, "query": None, "score_threshold": None}),
+        ]
+        operations: list[Operation] = [
+            *([only_filter] * 4 if self.vector_name is None else nearest),
+            only_filter,
             *[("scroll", {**page, "scroll_filter": self.filter(), "offset": rng.choice([None, self.id()])})] * 3,
             *[("count", {"count_filter": rng.choice([None, *[self.filter()] * 5])})] * 2,
             ("retrieve", {"ids": self.some(self.id, 0, 6), **self.parts()}),
@@ -214,15 +222,17 @@ def outcome(client: object, collection: str, operation: Operation, number: Calla
         raise
 
 
-@pytest.mark.parametrize(("distance", "vector_name"), [("Cosine", ""), ("Dot", "dense"), ("Euclid", "")])
-def test_same_results(distance: str, vector_name: str) -> None:
-    rng = random.Random(f"{SEED} {distance}")
+@pytest.mark.parametrize(("distance", "vector_name"), [("Cosine", ""), ("Dot", "dense"), ("Euclid", ""), ("Dot", None)])
+def test_same_results(distance: str, vector_name: str | None) -> None:
+    rng = random.Random(f"{SEED} {distance} {vector_name}")
     nodes = [QdrantClient(url=url) for url in os.environ["SNIPDB_ENDPOINTS"].split(",")]
     oracle = QdrantClient(":memory:")
     generator = Generator(rng, vector_name)
     collection = f"differential-{uuid.uuid4()}"
+    vectors = generator.named(models.VectorParams(size=DIMENSION, distance=distance))
     for client in (oracle, nodes[0]):
-        client.create_collection(collection, generator.named(models.VectorParams(size=DIMENSION, distance=distance)))
+        client.create_collection(collection, vectors)
+    assert nodes[-1].get_collection(collection).config.params.vectors == vectors
     everything: Operation = ("scroll", {"limit": 100, "with_vectors": True})
     found = 0
     for step in range(STEPS):
