@@ -157,15 +157,7 @@ type output interface{ note(text string) }
 func addTool[In any, Out output](
 	s *mcp.Server, m *memories, tool *mcp.Tool, call func(context.Context, caller, In) (Out, error),
 ) {
-	schema, err := jsonschema.For[In](&jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
-		// By default, lists would have the type ["null", "array"], which some models' APIs refuse.
-		reflect.TypeFor[[]string]():                   {Type: "array", Items: &jsonschema.Schema{Type: "string"}},
-		reflect.TypeFor[*float64]():                   {Type: "number"},
-		reflect.TypeFor[map[string]json.RawMessage](): {Type: "object"},
-	}})
-	if err != nil {
-		panic(err) // a mistake in the tags of In
-	}
+	schema := schemaOf[In]()
 	if !m.offersOwners() {
 		maps.DeleteFunc(schema.Properties, func(name string, _ *jsonschema.Schema) bool { return namesOwners(name) })
 		schema.PropertyOrder = slices.DeleteFunc(schema.PropertyOrder, namesOwners)
@@ -190,6 +182,26 @@ func addTool[In any, Out output](
 	s.AddTool(tool, func(ctx context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 		return toolResult(run(ctx, r))
 	})
+}
+
+// schemaOf returns the schema of a tool's arguments, in the part of JSON Schema that the APIs of all models accept.
+func schemaOf[In any]() *jsonschema.Schema {
+	schema, err := jsonschema.For[In](&jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
+		reflect.TypeFor[map[string]json.RawMessage](): {Type: "object"},
+	}})
+	if err != nil {
+		panic(err) // a mistake in the tags of In
+	}
+	// The generated schema forbids unknown arguments, but they are accepted. Google's SDK also fails on that claim.
+	schema.AdditionalProperties = nil
+	for _, property := range schema.Properties {
+		// A slice or a pointer has two types, such as ["null", "array"], which some models' APIs refuse.
+		if len(property.Types) == 2 && property.Types[0] == "null" {
+			property.Type = property.Types[1]
+			property.Types = nil
+		}
+	}
+	return schema
 }
 
 // toolResult returns a tool's output as structured content and as text, or its error as one that the model sees.

@@ -151,3 +151,39 @@ func TestAReadOnlyServerReadsAndChangesNothing(t *testing.T) {
 	}
 	reader.finds(toolInput{}, "tea")
 }
+
+// Models' APIs take only a part of JSON Schema. Some refuse a list of types, and Google's SDK fails on a schema that is
+// true or false. Besides, "additionalProperties": false would be untrue, because unknown arguments are accepted.
+func TestEverySchemaHasOneType(t *testing.T) {
+	t.Parallel()
+	list, err := newMemoryTest(t).agent().session.ListTools(t.Context(), nil)
+	if err != nil || len(list.Tools) == 0 {
+		t.Fatalf("no tools: %v", err)
+	}
+	for _, tool := range list.Tools {
+		checkSchema(t, tool.Name, tool.InputSchema)
+		if tool.OutputSchema != nil {
+			checkSchema(t, "the result of "+tool.Name, tool.OutputSchema)
+		}
+	}
+}
+
+// checkSchema checks that a schema, and each schema in it, is an object with one type.
+func checkSchema(t *testing.T, at string, schema any) {
+	t.Helper()
+	object, _ := schema.(map[string]any)
+	kind, hasOneType := object["type"].(string)
+	if !hasOneType {
+		t.Errorf("%s has the schema %v", at, schema)
+	}
+	if kind == "array" {
+		checkSchema(t, at+"[]", object["items"])
+	}
+	if additional, ok := object["additionalProperties"]; ok {
+		checkSchema(t, at+".additionalProperties", additional)
+	}
+	properties, _ := object["properties"].(map[string]any)
+	for name, property := range properties {
+		checkSchema(t, at+"."+name, property)
+	}
+}
