@@ -271,6 +271,7 @@ await page.getByLabel("Least relevance").selectOption("0.8");
 await see(page, "Try it with any relevance.");
 
 // Dates are the browser's days, on both sides of UTC, and also across a clock change.
+await api("PUT", "days/docs/summer", { content: "We met.", created_at: "2020-07-15T12:00:00Z" });
 for (const [timezoneId, now] of [
   ["America/Los_Angeles", "2021-01-10T18:00:00-08:00"],
   ["Asia/Kolkata", "2021-01-10T02:00:00+05:30"],
