@@ -94,19 +94,66 @@ def test_results_have_the_users_offset(notes: Any, call: str) -> None:
         assert found.to_dict()["created_at"].startswith(shown)
 
 
-def test_the_manuals_recipe_keeps_files_and_turns_apart(endpoints: list[str]) -> None:
+@pytest.fixture
+def recipe(endpoints: list[str]) -> dict[str, Any]:
+    """Run the manual's example of a chat on a new collection, and return its names."""
     section = (MANUAL / "MEMORY.md").read_text(encoding="utf-8").partition("## Store conversations")[2]
     code = re.findall(r"```python\n(.*?)```", section, re.DOTALL)[0].replace("http://127.0.0.1:8001", endpoints[0])
-    recipe: dict[str, Any] = {}
-    exec(code.replace('collection("memories"', f'collection("chats-{uuid4()}"'), recipe)  # noqa: S102
-    passages = [f"What did we talk about today? We talk about rule {n}." for n in range(30)]
-    recipe["memory"].put("rules", passages, metadata={"thread": "trip"})
+    names: dict[str, Any] = {}
+    exec(code.replace('collection("memories"', f'collection("chats-{uuid4()}"'), names)  # noqa: S102
+    return names
 
-    reply = recipe["chat"]("trip", "America/Los_Angeles", "What did we talk about today?", model=lambda prompt: prompt)
-    prompt = json.loads(reply)
+
+def say(recipe: dict[str, Any], thread: str, message: str, reply: str = "Noted.") -> str:
+    """Send a message through the example, and return the prompt that the model got."""
+    prompts: list[str] = []
+
+    def model(prompt: str) -> str:
+        prompts.append(prompt)
+        return reply
+
+    recipe["chat"](thread, "Asia/Tokyo", message, model=model)
+    return prompts[0]
+
+
+def test_the_manuals_recipe_keeps_files_and_turns_apart(recipe: dict[str, Any]) -> None:
+    passages = [f"What did we talk about today? We talk about rule {n}." for n in range(30)]
+    created = datetime(2025, 12, 31, 20, tzinfo=timezone.utc)
+    recipe["memory"].put("rules", passages, metadata={"thread": "trip"}, created_at=created)
+
+    prompt = json.loads(say(recipe, "trip", "What did we talk about today?"))
     assert prompt["last_turns"] == ["User: Let's take the night train.", "Assistant: Agreed."]
-    assert {fact["metadata"].get("kind") for fact in prompt["memories"]} == {"chat", None}
-    assert {fact["created_at"][-6:] for fact in prompt["memories"]} == {prompt["now"][-6:]}
+    assert {one["id"].partition("/")[0] for one in prompt["memories"]} == {"home", "rules"}
+    assert {one["time"] for one in prompt["memories"] if one["id"] == "rules"} == {"Thu 2026-01-01 05:00"}
+
+
+def test_the_manuals_recipe_has_each_turn_once(recipe: dict[str, Any]) -> None:
+    replies = [f"Sourdough tip {n}." for n in range(4)]
+    for reply in replies:
+        say(recipe, "bread", "More about sourdough.", reply)
+    for thread in ("other", "bread"):
+        prompt = say(recipe, thread, "What were your sourdough tips?")
+        assert [prompt.count(reply) for reply in replies] == [1, 1, 1, 1]
+
+
+def test_the_manuals_recipe_knows_the_last_chat(recipe: dict[str, Any]) -> None:
+    say(recipe, "cat", "Miso is ill.")
+    say(recipe, "boiler", "My Vaillant leaks.")
+    for n in range(12):  # these fill the hits of the search
+        say(recipe, "boiler", f"Where did we leave off? {n}")
+    say(recipe, "cat", "She sleeps.")
+    say(recipe, "cat", "She eats again.", "Skip tomorrow's pill.")
+    say(recipe, "new", "Hello.")
+    prompt = say(recipe, "new", "Where did we leave off?")
+    for words in ("Miso", "Vaillant", "She eats again.", "Skip tomorrow's pill."):
+        assert words in prompt
+
+
+def test_the_manuals_recipe_takes_any_message(recipe: dict[str, Any]) -> None:
+    assert "मेरी बहन" in say(recipe, "family", "मेरी बहन कोलकाता में रहती है")
+    log = "worker 7 has lost its lease\n" * 2500
+    assert json.loads(say(recipe, "log", log))["message"] == log
+    assert len(say(recipe, "other", "Which worker has lost its lease?")) < len(log) / 4
 
 
 @pytest.mark.parametrize("call", ["search", "recall"])

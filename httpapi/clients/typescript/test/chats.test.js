@@ -1,8 +1,10 @@
 // Keeping a chat, and asking about it in the user's time, with real nodes: SNIPDB_ENDPOINTS=http://… node --test
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
+import { readFile } from "node:fs/promises";
 import test from "node:test";
 import { Snipdb } from "snipdb";
+import ts from "typescript";
 
 const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
 const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
@@ -89,3 +91,52 @@ for (const call of ["search", "recall"]) {
     }
   });
 }
+
+/** Runs the README's example on a new collection. Returns a function that sends a message and returns its prompt. */
+async function readmeChat() {
+  const readme = await readFile(new URL("../README.md", import.meta.url), "utf8");
+  const [, example] = /## Chats.*?```ts\n(.*?)```/s.exec(readme);
+  const source = `export default async (db) => { ${example}; return chat; }`;
+  const code = ts.transpile(source, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 });
+  const { default: run } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
+  const chat = await run({ collection: (_, options) => newCollection(options) });
+  return async (thread, message, reply = "Noted.") => {
+    let prompt;
+    await chat(thread, "Asia/Tokyo", message, (given) => {
+      prompt = given;
+      return Promise.resolve(reply);
+    });
+    return prompt;
+  };
+}
+
+test("the README's chat has each turn once", withNodes, async () => {
+  const say = await readmeChat();
+  const replies = [0, 1, 2, 3].map((n) => `Sourdough tip ${n}.`);
+  for (const reply of replies) await say("bread", "More about sourdough.", reply);
+  for (const thread of ["other", "bread"]) {
+    const prompt = await say(thread, "What were your sourdough tips?");
+    assert.deepEqual(prompt.match(/Sourdough tip \d\./g), replies);
+  }
+});
+
+test("the README's chat knows the last chat", withNodes, async () => {
+  const say = await readmeChat();
+  await say("cat", "Miso is ill.");
+  await say("boiler", "My Vaillant leaks.");
+  for (let n = 0; n < 12; n++) await say("boiler", `Where did we leave off? ${n}`); // these fill the hits of the search
+  await say("cat", "She sleeps.");
+  await say("cat", "She eats again.", "Skip tomorrow's pill.");
+  await say("new", "Hello.");
+  const prompt = await say("new", "Where did we leave off?");
+  for (const words of ["Miso", "Vaillant", "She eats again.", "Skip tomorrow's pill."]) {
+    assert.ok(prompt.includes(words), words);
+  }
+});
+
+test("the README's chat takes any message", withNodes, async () => {
+  const say = await readmeChat();
+  const log = "x".repeat(3999) + "😀" + "worker 7 has lost its lease\n".repeat(2500);
+  assert.equal(JSON.parse(await say("log", log)).message, log);
+  assert.ok((await say("other", "Which worker has lost its lease?")).length < log.length / 4);
+});
