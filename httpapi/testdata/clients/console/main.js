@@ -274,7 +274,7 @@ await see(page, "Try it with any relevance.");
 await api("PUT", "days/docs/summer", { content: "We met.", created_at: "2020-07-15T12:00:00Z" });
 for (const [timezoneId, now] of [
   ["America/Los_Angeles", "2021-01-10T18:00:00-08:00"],
-  ["Asia/Kolkata", "2021-01-10T02:00:00+05:30"],
+  ["Asia/Kolkata", "2021-01-10T05:15:00+05:30"],
 ]) {
   for (const day of ["08", "09", "10"]) {
     const chat = { title: `January ${day}`, content: "We met.", created_at: now.replace("-10T", `-${day}T`) };
