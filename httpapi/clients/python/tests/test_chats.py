@@ -123,8 +123,9 @@ def test_the_manuals_recipe_keeps_files_and_turns_apart(recipe: dict[str, Any]) 
 
     prompt = json.loads(say(recipe, "trip", "What did we talk about today?"))
     assert prompt["last_turns"] == ["User: Let's take the night train.", "Assistant: Agreed."]
-    assert {one["id"].partition("/")[0] for one in prompt["memories"]} == {"home", "rules"}
-    assert {one["time"] for one in prompt["memories"] if one["id"] == "rules"} == {"Thu 2026-01-01 05:00"}
+    file, chat = prompt["memories"]
+    assert file == "rules, Thu 2026-01-01 05:00"
+    assert chat.startswith("home/")
 
 
 def test_the_manuals_recipe_has_each_turn_once(recipe: dict[str, Any]) -> None:
