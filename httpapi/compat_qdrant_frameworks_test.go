@@ -12,7 +12,9 @@ import (
 // CrewAI names a collection after an agent's role, and other programs after a mail address.
 func TestQdrantNamesThatNeedEscaping(t *testing.T) {
 	n := startNode(t, nil)
-	names := []string{"Support Agent", "Support_Agent", "Support.Agent", "Support+Agent", "ana@example.org", "Rédacteur"}
+	names := []string{
+		"Support Agent", "Support_Agent", "Support.Agent", "Support+Agent", "ana@example.org", "Rédacteur",
+	}
 	for i, name := range names {
 		path := "/collections/" + url.PathEscape(name)
 		n.wantRefusal(t, 404, "Collection `"+name+"` doesn't exist", "GET", path, "")
