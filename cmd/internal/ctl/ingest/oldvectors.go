@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -34,7 +35,7 @@ import (
 const (
 	// samplePrefix begins the id of a sample.
 	samplePrefix = "_import-sample-"
-	// sampleLifetime is when a sample expires if the import can't delete it. It allows for a client's slow clock.
+	// sampleLifetime is how long a sample may stay if the import can't delete it. It allows for a client's slow clock.
 	sampleLifetime       = time.Hour
 	defaultSampleTimeout = 20 * time.Second
 	// sampleDeleteTimeout bounds the deletion of a sample, which goes on after an interrupt.
@@ -79,25 +80,29 @@ func isEdited(title string, s wire.SnippetInput) bool {
 	return s.EmbeddedFrom != "" && s.EmbeddedFrom != hex.EncodeToString(sum[:8])
 }
 
-// isSample reports whether a snippet must be compared with the model before its document is stored.
-func (m *modelCheck) isSample(title string, s wire.SnippetInput) bool {
+// isSample reports whether a snippet of doc must be compared with the model before doc is stored.
+func (m *modelCheck) isSample(doc *wire.DocumentInput, s wire.SnippetInput) bool {
 	if !m.maySample || !hasUnprovenVector(s) {
+		return false
+	}
+	// A sample expires with its original, so it might be gone before its vector arrives.
+	if doc.ExpiresAt != nil && time.Until(doc.ExpiresAt.Time) < m.timeout {
 		return false
 	}
 	_, isChecked := m.isOutdated[s.Model]
 	// The node refuses a document with a damaged vector or an empty text, so these prove nothing either.
-	return !isChecked && !isEdited(title, s) && s.Content != "" && len(vectorOf(s)) > 0
+	return !isChecked && !isEdited(doc.Title, s) && s.Content != "" && len(vectorOf(s)) > 0
 }
 
 func (m *modelCheck) hasSample(doc *wire.DocumentInput) bool {
-	return slices.ContainsFunc(doc.Snippets, func(s wire.SnippetInput) bool { return m.isSample(doc.Title, s) })
+	return slices.ContainsFunc(doc.Snippets, func(s wire.SnippetInput) bool { return m.isSample(doc, s) })
 }
 
 // checkModels checks the models of a document's vectors, unless they have been checked already. The earlier documents
 // must have been stored, because they decide which embedder a new collection gets.
 func (r *importRun) checkModels(ctx context.Context, doc *wire.DocumentInput) error {
 	for _, s := range doc.Snippets {
-		if !r.models.isSample(doc.Title, s) {
+		if !r.models.isSample(doc, s) {
 			continue
 		}
 		isOutdated, err := r.isOutdated(ctx, doc, s)
@@ -168,8 +173,6 @@ func (r *importRun) compareSample(model string, exported, made []float32) (isOut
 }
 
 // embedSample returns the vector that the collection's embedder makes of a text of doc, or nil if there is no embedder.
-// The sample has the metadata of doc, so that a filter that hides doc hides the sample too. It has no owner, so no
-// tenant sees it, and no quota counts it.
 func (r *importRun) embedSample(ctx context.Context, doc *wire.DocumentInput, text string) ([]float32, error) {
 	id := samplePrefix + rand.Text()
 	defer func() {
@@ -177,16 +180,41 @@ func (r *importRun) embedSample(ctx context.Context, doc *wire.DocumentInput, te
 		defer cancel()
 		_, _ = r.cl.DeleteDocument(ctx, r.name, id) // after a failure, the sample expires
 	}()
-	sample := wire.DocumentInput{
-		Title:     doc.Title,
-		Metadata:  doc.Metadata,
-		Snippets:  []wire.SnippetInput{{Content: text}},
-		ExpiresAt: &wire.Time{Time: time.Now().Add(sampleLifetime)},
-	}
-	if _, _, err := r.cl.PutDocument(ctx, r.name, id, sample); err != nil {
+	if _, _, err := r.cl.PutDocument(ctx, r.name, id, sampleOf(doc, text)); err != nil {
 		return nil, err
 	}
 	return r.awaitVector(ctx, id)
+}
+
+// sampleOf returns the sample for a text of doc. It has the metadata and the times of doc, so that a search that hides
+// doc hides the sample too. It has no owner, so no tenant sees it, and no quota counts it.
+func sampleOf(doc *wire.DocumentInput, text string) wire.DocumentInput {
+	expiry := &wire.Time{Time: time.Now().Add(sampleLifetime)}
+	if doc.ExpiresAt != nil && doc.ExpiresAt.Before(expiry.Time) {
+		expiry = doc.ExpiresAt
+	}
+	return wire.DocumentInput{
+		Title:     doc.Title,
+		Metadata:  sampleMetadata(doc.Metadata),
+		Snippets:  []wire.SnippetInput{{Content: text}},
+		CreatedAt: doc.CreatedAt,
+		RenewedAt: doc.RenewedAt,
+		SavedAt:   doc.SavedAt,
+		ExpiresAt: expiry,
+	}
+}
+
+// sampleMetadata returns the metadata for the sample of a document. A former version of a fact loses the hashes of its
+// whole text: they may not match the sample's text, which would then count as an edited, and therefore current, fact.
+func sampleMetadata(original json.RawMessage) json.RawMessage {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(original, &fields) != nil || fields["_snipdb_replaced_by"] == nil {
+		return original
+	}
+	delete(fields, "_snipdb_replaced_text")
+	delete(fields, "text_sha256")
+	metadata, _ := json.Marshal(fields) // it was valid JSON
+	return metadata
 }
 
 // awaitVector polls a sample until it has its vector. It returns nil if the collection has no embedder.

@@ -5,9 +5,9 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -77,8 +77,8 @@ func embeddedCollection(t *testing.T, collection string) (c wire.Collection) {
 	return c
 }
 
-// The sample exists at least until the model has answered, so the test lists the documents while the model is asked.
-func TestAFilterThatHidesADocumentHidesItsSample(t *testing.T) {
+// The sample exists at least until the model has answered, so the test looks at it while the model is asked.
+func TestWhatHidesADocumentHidesItsSample(t *testing.T) {
 	t.Parallel()
 	var model tunedModel
 	var onRequest atomic.Pointer[func()]
@@ -89,31 +89,69 @@ func TestAFilterThatHidesADocumentHidesItsSample(t *testing.T) {
 		model.ServeHTTP(w, r)
 	}))
 	original := base + "/v1/collections/original"
-	nodetest.Request(t, "PUT", original+"/docs/a", `{"content":"a salary","metadata":{"confidential":true}}`)
+	nodetest.Request(t, "PUT", original+"/docs/a", `{"content":["a salary","a bonus"]}`)
 	embeddedCollection(t, original)
-	f := newFolder(t, base, "copy", filepath.Join(t.TempDir(), "past.ndjson"))
-	if err := os.WriteFile(f.Dir, nodetest.Request(t, "GET", original+"/export", ""), 0o600); err != nil {
-		t.Fatal(err)
+	export := nodetest.Request(t, "GET", original+"/export", "")
+	// line returns the exported document with these members.
+	line := func(members string) string {
+		doc := nodetest.Decode[map[string]json.RawMessage](t, export)
+		maps.Copy(doc, nodetest.Decode[map[string]json.RawMessage](t, []byte("{"+members+"}")))
+		encoded, _ := json.Marshal(doc)
+		return string(encoded) + "\n"
 	}
-	listed := make(chan [2]string, 1)
-	onRequest.Store(new(func() {
-		list := func(filter string) string {
-			_, body := nodetest.Send(t, "GET", f.URL()+"/docs?filter="+url.QueryEscape(filter), "")
-			return string(body)
+	const (
+		old    = `"created_at":"2020-01-01T00:00:00Z"`
+		former = `"metadata":{"_snipdb_replaced_by":"b","text_sha256":"x",` +
+			`"_snipdb_replaced_text":{"by":"b","sha256":"the hash of both snippets"}}`
+	)
+	soon := time.Now().Add(30 * time.Minute).UTC().Format("2006-01-02T15:04:05")
+	for _, tt := range []struct {
+		name, export string
+		// hiding is a recall that must not find the sample, and shown is a text that the sample must have.
+		hiding, shown string
+	}{
+		{
+			name: "filter", export: line(`"metadata":{"confidential":true}`),
+			hiding: `{"filter":{"confidential":{"$ne":true}}}`,
+		},
+		{name: "created", export: line(old), hiding: `{"created_since":"2021-01-01T00:00:00Z"}`},
+		{
+			name: "renewed", export: line(old + `,"renewed_at":"2022-01-01T00:00:00Z"`),
+			hiding: `{"saved_before":"2021-01-01T00:00:00Z"}`,
+		},
+		{name: "former", export: line(former), hiding: `{}`},
+		{name: "expiring", export: line(`"expires_at":"` + soon + `Z"`), shown: `"expires_at":"` + soon},
+		{
+			name:   "expired",
+			export: line(`"metadata":{"gone":true},"expires_at":"2021-01-01T00:00:00Z",`+old) + line(`"id":"b"`),
+			hiding: `{"filter":{"gone":true}}`,
+		},
+	} {
+		f := newFolder(t, base, tt.name, filepath.Join(t.TempDir(), "past.ndjson"))
+		if err := os.WriteFile(f.Dir, []byte(tt.export), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		listed <- [2]string{list(`{"confidential":true}`), list(`{"confidential":{"$ne":true}}`)}
-	}))
-	j, _ := newJob(f, new(output), nil)
-	if _, err := j.Import(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case lists := <-listed:
-		if !strings.Contains(lists[0], "_import-sample-") || !strings.Contains(lists[1], `"items":[]`) {
-			t.Errorf("confidential: %s\nnot confidential: %s", lists[0], lists[1])
+		found := make(chan [2]string, 1)
+		onRequest.Store(new(func() {
+			_, all := nodetest.Send(t, "GET", f.URL()+"/docs", "")
+			_, recalled := nodetest.Send(t, "POST", f.URL()+"/recall", cmp.Or(tt.hiding, "{}"))
+			found <- [2]string{string(all), string(recalled)}
+		}))
+		j, _ := newJob(f, new(output), nil)
+		if _, err := j.Import(t.Context()); err != nil {
+			t.Fatal(tt.name, err)
 		}
-	default:
-		t.Error("the model got no sample")
+		select {
+		case lists := <-found:
+			if !strings.Contains(lists[0], "_import-sample-") || !strings.Contains(lists[0], tt.shown) {
+				t.Errorf("%s: the documents are %s", tt.name, lists[0])
+			}
+			if tt.hiding != "" && !strings.Contains(lists[1], `"facts":[]`) {
+				t.Errorf("%s: the recall finds %s", tt.name, lists[1])
+			}
+		default:
+			t.Errorf("%s: the model got no sample", tt.name)
+		}
 	}
 }
 
