@@ -9,7 +9,6 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A model that forgets a wrong correction also deletes the true memory that it had replaced. So forget shows that
@@ -22,6 +21,8 @@ const maxAlsoDeleted = 10
 type replacedMemories struct {
 	owner *wire.Owner
 	facts []wire.Fact
+	// shown has each of the facts as the model gets it.
+	shown map[documentKey]foundMemory
 	// incomplete is set if there may be more.
 	incomplete bool
 }
@@ -34,14 +35,21 @@ func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInp
 	ids, _ := json.Marshal(in.IDs) // can't fail for strings
 	request := wire.RecallInput{
 		Owner: in.Owner, Filter: fmt.Appendf(nil, `{"_snipdb_replaced_by":{"$in":%s}}`, ids), History: true,
-		Limit: new(maxAlsoDeleted), Neighbors: snippet.MaxNeighbors,
+		Limit: new(maxAlsoDeleted),
 	}
 	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 	if err != nil {
 		return replacedMemories{incomplete: true}
 	}
 	isNamed := func(f wire.Fact) bool { return slices.Contains(in.IDs, f.ID) }
-	return replacedMemories{owner: in.Owner, facts: slices.DeleteFunc(found.Facts, isNamed), incomplete: found.More}
+	replaced := replacedMemories{
+		owner: in.Owner, facts: slices.DeleteFunc(found.Facts, isNamed), shown: map[documentKey]foundMemory{},
+		incomplete: found.More,
+	}
+	for _, f := range replaced.facts {
+		replaced.shown[keyOf(&f)] = m.shownWhole(ctx, c, &f)
+	}
+	return replaced
 }
 
 // showDeleted adds to out those of the replaced memories that forget has deleted.
@@ -49,12 +57,16 @@ func (m *memories) showDeleted(
 	ctx context.Context, c caller, replaced replacedMemories, r *wire.ForgetResult, out *forgetOutput,
 ) {
 	for _, f := range m.deletedAmong(ctx, c, replaced, r) {
-		out.AlsoDeleted = append(out.AlsoDeleted, m.shownWhole(f))
+		out.AlsoDeleted = append(out.AlsoDeleted, replaced.shown[keyOf(&f)])
 	}
 	if len(out.AlsoDeleted) > 0 {
 		out.note("the memories in also_deleted had been replaced by the forgotten ones, and are gone too. " +
 			"If you only meant to take back a wrong or temporary memory, remember each that is still true again, " +
 			"with its tags and metadata; if the user wanted the whole subject forgotten, do nothing")
+	}
+	if slices.ContainsFunc(out.AlsoDeleted, func(deleted foundMemory) bool { return deleted.Partial }) {
+		out.note(`a memory with "partial": true is cut off, and the rest of its text is gone; ` +
+			"tell the user so if you remember it again")
 	}
 	if replaced.incomplete && r.FormerVersions > len(out.AlsoDeleted) {
 		out.note("not all of the deleted memories that these had replaced could be listed")
@@ -91,26 +103,23 @@ func (m *memories) withReplaced(err error, replaced replacedMemories) error {
 	}
 	var shown []foundMemory
 	for _, f := range replaced.facts {
-		shown = append(shown, m.shownWhole(f))
+		shown = append(shown, replaced.shown[keyOf(&f)])
 	}
 	list, _ := json.Marshal(shown) // the node has checked the metadata
 	return fmt.Errorf("%w. It may also have deleted what these memories had replaced: %s", err, list)
 }
 
-// shownWhole is like shown for a fact with its first snippets, and joins up to readBytes of them.
-func (m *memories) shownWhole(f wire.Fact) foundMemory {
-	passages := []wire.Snippet{{Content: f.Text}}
-	size := len(f.Text)
-	for _, next := range f.After {
-		if size >= readBytes {
-			break
-		}
-		passages = append(passages, wire.Snippet{Content: next.Content})
-		size += len(next.Content)
-	}
-	memory := m.shown(&f)
-	memory.Text = joinSnippets(&f, passages)
-	memory.Partial = len(passages) < f.SnippetCount
+// shownWhole is like shown, but has as much of the text as read returns. If that fails, it has the first snippet.
+func (m *memories) shownWhole(ctx context.Context, c caller, f *wire.Fact) foundMemory {
+	memory := m.shown(f)
 	memory.Index = nil
+	if !memory.Partial {
+		return memory
+	}
+	text, next, err := m.readText(ctx, c, f, "")
+	if err == nil {
+		memory.Text = text
+		memory.Partial = next != ""
+	}
 	return memory
 }

@@ -119,6 +119,8 @@ func (m *memories) server(o Options) *mcp.Server {
 			`to correct one, use remember with replaces. ` +
 			`It doesn't undo a replace, but deletes both memories; ` +
 			`to undo one, first remember the replaced text again. ` +
+			`Forgetting a temporary memory also deletes the one that would return; to end it early, ` +
+			`remember the earlier text again, with the temporary memory's id in replaces. ` +
 			`The response's "also_deleted" has what the forgotten memories had replaced: ` +
 			`remember any of those again that is still true and wanted.`,
 		Annotations: &mcp.ToolAnnotations{
@@ -251,32 +253,40 @@ func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutpu
 			return nil, err
 		}
 	}
+	text, next, err := m.readText(ctx, c, doc, in.Next)
+	if err != nil {
+		return nil, err
+	}
+	out := &readOutput{Title: doc.Title, Text: text, Next: next, ReplacedBy: doc.ReplacedBy}
+	if out.ReplacedBy != "" {
+		out.note("this memory is outdated")
+	}
+	return out, nil
+}
+
+// readText returns about readBytes of a memory's text from a cursor on, and the cursor of the rest, or "".
+func (m *memories) readText(ctx context.Context, c caller, doc *wire.Fact, cursor string) (text, next string, _ error) {
 	var passages []wire.Snippet
 	var size int
 	for {
 		var page *wire.SnippetList
 		err := remote.WithOwner(doc.Owner, func(owner *wire.Owner) (err error) {
-			page, _, err = c.client.ListSnippets(ctx, m.collection, in.ID, readPassages, in.Next,
+			page, _, err = c.client.ListSnippets(ctx, m.collection, doc.ID, readPassages, cursor,
 				remote.Linearizable, client.OwnedBy(owner))
 			return err
 		})
 		if err != nil {
-			return nil, err
+			return "", "", err
 		}
 		passages = append(passages, page.Items...)
-		in.Next = page.NextCursor
+		cursor = page.NextCursor
 		for _, passage := range page.Items {
 			size += len(passage.Content)
 		}
-		if in.Next == "" || size >= readBytes {
-			break
+		if cursor == "" || size >= readBytes {
+			return joinSnippets(doc, passages), cursor, nil
 		}
 	}
-	out := &readOutput{Title: doc.Title, Text: joinSnippets(doc, passages), Next: in.Next, ReplacedBy: doc.ReplacedBy}
-	if out.ReplacedBy != "" {
-		out.note("this memory is outdated")
-	}
-	return out, nil
 }
 
 // joinSnippets returns the text of consecutive snippets of a memory.

@@ -157,6 +157,21 @@ func wrongCorrectionIsForgotten(m memoryTest) {
 	a.must("forget", toolInput{"ids": []string{first, third}}, "!also_deleted")
 }
 
+func TestForgetShowsAsMuchOfALongMemoryAsReadDoes(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	m.addShard()
+	m.create(toolInput{"ids": wire.IDsPerOwner})
+	a := m.agent(ownedBy("ben"))
+	tripAfter := func(home string) toolInput {
+		id := a.stores(toolInput{"text": home})
+		return toolInput{"ids": a.stores(toolInput{"text": "Rome", "days": 7, "replaces": id})}
+	}
+	long := strings.Repeat("Some words that fill a paragraph. ", 450) + "The end."
+	a.must("forget", tripAfter(long), long, "!partial")
+	a.must("forget", tripAfter(strings.Repeat(long, 3)), long, `"partial":true`, "the rest of its text is gone")
+}
+
 func TestForgetShowsNoNamesakeOfAnotherOwner(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)
