@@ -54,6 +54,19 @@ func TestASuspendedFactSurvivesCallsWithoutKeepPermanent(t *testing.T) {
 	n.wantFacts(t, `{}`, "")
 }
 
+// An extension changes only the trip, so the stored result doesn't have the suspended fact.
+func TestTheRetryOfAnExtensionNamesTheReturningFact(t *testing.T) {
+	n := startNode(t, nil)
+	n.remember(t, `{"id":"lyon","text":"Lyon"}`)
+	n.remember(t, `{"text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`)
+	for range 2 {
+		got := n.remember(t, `{"text":"Rome","days":10}`, wire.HeaderIdempotencyKey, "key")
+		if !slices.Equal(got.Returning, []string{"lyon"}) {
+			t.Errorf("the response is %+v", got)
+		}
+	}
+}
+
 // forGood is the lifetime of a permanent fact in a tripModel.
 const forGood = math.MaxInt
 

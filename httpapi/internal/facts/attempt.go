@@ -115,7 +115,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 	}
 	r.commit = result
 	if result.Replayed { // an earlier request was applied instead of this attempt's operations
-		return r.replayed(result), nil
+		return withWaiting(r.replayed(result), out, p), nil
 	}
 	out.Owner = v.owner
 	if len(result.Stored) > 0 { // the token may have implied the owner

@@ -59,6 +59,18 @@ func (r *rememberCall) replayed(written Written) *wire.RememberResult {
 	return out
 }
 
+// withWaiting adds to a replayed result the suspended facts that already wait for its fact. A stored result lacks them
+// if the call has only extended that fact. The retry has found them, and its plan has no operations for them.
+func withWaiting(replayed, retry *wire.RememberResult, p plan) *wire.RememberResult {
+	for _, id := range retry.Returning {
+		isPlanned := slices.ContainsFunc(p.main, func(op wire.Operation) bool { return op.ID == id })
+		if retry.ID == replayed.ID && !isPlanned && !slices.Contains(replayed.Returning, id) {
+			replayed.Returning = append(replayed.Returning, id)
+		}
+	}
+	return replayed
+}
+
 // replayedDeletion returns the deletion that an earlier request has committed, without its early batches.
 func (m *memory) replayedDeletion(ctx context.Context, written Written) (d deletion, _ error) {
 	for _, doc := range written.Deleted {
