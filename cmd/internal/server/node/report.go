@@ -37,15 +37,7 @@ func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report
 		return nil, err
 	}
 	store = cmp.Or(store, r.s.backups.Scheduled())
-	probes := slices.Concat(
-		r.peerProbes(status),
-		r.storeProbes(store),
-		r.folderProbes(),
-		r.modelProbes(),
-		r.s.authorityProbes(),
-		r.s.config.accessProbes(r.s.hasTokens),
-		r.s.config.probes(),
-	)
+	probes := r.probes(status, store)
 	probes = slices.DeleteFunc(probes, func(p probe.Probe) bool { return only != "" && p.Name != only })
 	report := &wire.Report{Node: r.s.config.NodeID}
 	var wait sync.WaitGroup
@@ -55,6 +47,19 @@ func (r *reporter) Report(ctx context.Context, only, store string) (*wire.Report
 	report.Observations = r.runner.Run(ctx, probes)
 	wait.Wait()
 	return report, nil
+}
+
+// probes returns all probes that apply to this node.
+func (r *reporter) probes(status *wire.Status, store string) []probe.Probe {
+	return slices.Concat(
+		r.peerProbes(status),
+		r.storeProbes(store),
+		r.folderProbes(),
+		r.modelProbes(),
+		r.s.authorityProbes(),
+		r.s.config.accessProbes(r.s.hasTokens),
+		r.s.config.probes(),
+	)
 }
 
 // newestBackup returns when this shard's newest backup was taken and where its archived log ends, or nil. A failure

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/probe"
+	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -27,6 +28,14 @@ func TestNodesDoNotProbeThePublishedPortsOfContainers(t *testing.T) {
 		if has(c.api) != c.probed || !has(c.raft) {
 			t.Errorf("%+v: got %+v", c, probes)
 		}
+	}
+}
+
+func TestANodeBeyondLoopbackProbesItsAuthentication(t *testing.T) {
+	r := &reporter{s: &server{config: &Config{HTTPAddr: ":8001"}, backups: new(backups.Runner)}}
+	probes := r.probes(new(wire.Status), "")
+	if !slices.ContainsFunc(probes, func(p probe.Probe) bool { return p.Name == probe.Access }) {
+		t.Errorf("the probes are %+v", probes)
 	}
 }
 
