@@ -83,6 +83,9 @@ func (m *membership) awaitCatchUp(ctx context.Context, voters []raft.Server) err
 			behind = refused("node %s is behind, and writes would stop until it has caught up: it has applied entry %d "+
 				"of %d. The leadership stays here. Try again later, or allow the request more time", id, p.Applied, target)
 		}
+		if behind == nil && enough < len(voters) { // the first to answer may have diverged, so ask all before refusing
+			continue
+		}
 		// Wait only if a voter has answered at all. One that is behind may be too busy to answer each time.
 		if behind == nil {
 			return noSuccessor(voters)

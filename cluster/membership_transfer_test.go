@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,4 +36,34 @@ func TestATransferWaitsForItsTarget(t *testing.T) {
 	release()
 	must(t, <-done)
 	waitFor(t, "the target leads", target.replica.leads)
+}
+
+// The first voter to answer can't lead, so the leader must wait for the slower one.
+func TestADivergedVoterDoesNotHideAFartherSuccessor(t *testing.T) {
+	c := newTestCluster(t)
+	delays := map[string]*atomic.Int64{"n1": {}, "n2": {}, "n3": {}}
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.TickInterval = 100 * time.Millisecond
+		o.Now = func() time.Time { // a voter reads its clock for each report of its progress
+			time.Sleep(time.Duration(delays[id].Load()))
+			return time.Now()
+		}
+	}
+	c.three()
+	c.agreeBeyond(c.write("d", "x").GetIndex())
+	leader := c.leader()
+	followers := c.others(leader.id)
+	diverged := c.nodes[followers[0]]
+	diverged.sm.diverge()
+	stopped(t, diverged)
+
+	far := delays[followers[1]]
+	far.Store(int64(pollTimeout / 3))
+	defer far.Store(0)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*waitLimit)
+	defer cancel()
+	eventually(t, "a successor is found", func() error { // on a busy machine, a question may time out
+		return leader.membership.awaitCatchUp(ctx, leader.replica.otherVoters())
+	})
 }
