@@ -90,8 +90,8 @@ func (c *majorityClock) correction(own time.Time) time.Duration {
 	changed := c.corrected.CompareAndSwap(!wrong, wrong)
 	switch {
 	case changed && wrong:
-		c.log.Warn("the clock of this node is far from the other voters'; it dates writes and deletes expired data by "+
-			"theirs: check the time on all machines", "ahead", (-correction).Round(time.Second).String())
+		c.log.Warn("the clock of this node is far from the other voters'; it dates writes by theirs, and expired data "+
+			"may stay longer: check the time on all machines", "ahead", (-correction).Round(time.Second).String())
 	case changed:
 		c.log.Info("the clock of this node agrees with the majority's again")
 	}
@@ -184,8 +184,8 @@ func boundsOf(reports []int64, others int, votes bool, reachedMs int64) *clockBo
 	return &clockBounds{earliestMs: min(latestMs, reachedMs), latestMs: max(latestMs, reachedMs)}
 }
 
-// compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups and
-// facts, and for the moment at which it is elected. A leader gets further reports from diskRole's questions.
+// compareClocks asks the voters for their clocks once in a tick. A follower needs the reports for its backups and its
+// checks of expiry, and for the moment at which it is elected. A leader gets further reports from diskRole's questions.
 func (g *Group) compareClocks(ctx context.Context) {
 	for {
 		last, _ := g.entries.LastIndex()

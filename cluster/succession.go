@@ -117,7 +117,8 @@ func (s *succession) look(ctx context.Context) (pause time.Duration) {
 	standing.Stands = true
 	if !allLost {
 		// A better voter may notice the loss at this very moment. Announce first and ask again, as in Dekker's algorithm:
-		// then either this node sees that voter's candidacy, or that voter sees the announcement.
+		// then either this node sees that voter's candidacy, or that voter sees the announcement. If the two are too
+		// far apart to wait for each other's answers, both may stand, and a split vote is left to the library's timers.
 		s.replica.silence.noteLoss(silence, &standing)
 		successor, _ = s.isSuccessor(ctx, leader, own)
 	}
