@@ -31,6 +31,9 @@ func Stored(field, name string) (string, error) {
 	if name == "" || strings.Contains(name, "/") || !utf8.ValidString(name) {
 		return "", &snippet.FieldError{Field: field, Reason: "must be a name in UTF-8, without '/'"}
 	}
+	if isDotSegment(name) {
+		return "", &snippet.FieldError{Field: field, Reason: `must not be "." or ".."; use another name`}
+	}
 	stored := prefix + fromQuery.Replace(url.QueryEscape(name))
 	if len(stored) > snippet.MaxNameBytes {
 		reason := fmt.Sprintf("is too long: it has %d bytes, or %d once escaped, and may have %d; use a shorter name",
@@ -39,6 +42,10 @@ func Stored(field, name string) (string, error) {
 	}
 	return stored, nil
 }
+
+// isDotSegment reports whether clients and proxies would remove a name from a path (RFC 3986, 5.2.4). A collection with
+// such a name would be listed, but they couldn't reach it.
+func isDotSegment(name string) bool { return name == "." || name == ".." }
 
 // Shown returns the name that Qdrant's API shows for a stored name. Stored maps it back to the same collection.
 func Shown(stored string) string {

@@ -12,6 +12,8 @@ func TestStoredNamesNeverChange(t *testing.T) {
 		"notes-1.2":               "notes-1.2",
 		"_q.notes":                "_q.notes",
 		"_q.a-2e.b":               "_q.a-2e.b",
+		"_q.-2E":                  "_q.-2E",
+		"...":                     "_q.-2E-2E-2E",
 		"_q.-":                    "_q.-",
 		"knowledge_Support Agent": "_q.knowledge_Support.Agent",
 		"ana@example.org":         "_q.ana-40example-2Eorg",
@@ -32,6 +34,8 @@ func TestStoredNamesNeverChange(t *testing.T) {
 func TestNamesThatCannotBeStored(t *testing.T) {
 	for name, words := range map[string]string{
 		"":                       "must be a name",
+		".":                      "must not be",
+		"..":                     "must not be",
 		"a/b":                    "without '/'",
 		"a\xff":                  "UTF-8",
 		strings.Repeat("a", 129): "129 bytes",
@@ -56,6 +60,9 @@ func TestEscapedNamesShareNoCollection(t *testing.T) {
 		}
 		names = longer
 		for _, name := range names {
+			if isDotSegment(name) {
+				continue
+			}
 			stored, err := Stored("collection", name)
 			if err != nil || snippet.ValidateName("", stored) != nil {
 				t.Fatalf("%q is stored as %q: %v", name, stored, err)
