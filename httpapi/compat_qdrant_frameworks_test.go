@@ -118,4 +118,6 @@ func TestQdrantCollectionWithoutVectors(t *testing.T) {
 	// The sparse vector that is dropped beside a dense one would be this collection's only way to search.
 	n.wantRefusal(t, 400, "sparse", "PUT", "/collections/d", `{"vectors":{},"sparse_vectors":{"bm25":{}}}`)
 	n.wantRefusal(t, 400, "vectors", "PUT", "/collections/d", `{"vectors":[]}`)
+	n.wantRefusal(t, 400, "reserved", "PUT", "/collections/d",
+		`{"vectors":{"_snipdb_none":{"size":2,"distance":"Dot"}}}`)
 }

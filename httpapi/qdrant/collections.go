@@ -233,6 +233,9 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 	if err := snippet.ValidateVectorName("vectors", name); err != nil {
 		return nil, err
 	}
+	if name == placeholderVector {
+		return nil, apierr.Field("vectors", "has the name %s, which is reserved; use another name", name)
+	}
 	if size < 1 || size > snippet.MaxDimension {
 		return nil, apierr.Field("vectors.size", "must be 1 to %d", snippet.MaxDimension)
 	}
