@@ -155,6 +155,12 @@ def test_the_manuals_recipe_takes_any_message(recipe: dict[str, Any]) -> None:
     log = "worker 7 has lost its lease\n" * 2500
     assert json.loads(say(recipe, "log", log))["message"] == log
     assert len(say(recipe, "other", "Which worker has lost its lease?")) < len(log) / 4
+    assert len(say(recipe, "log", "Thanks.")) < len(log) / 2
+
+
+def test_the_manuals_recipe_takes_a_day_without_turns(recipe: dict[str, Any]) -> None:
+    recipe["memory"].put("empty/2026-01-01", [], metadata={"kind": "chat", "thread": "empty"})
+    assert "night train" in say(recipe, "other", "Where did we leave off?")
 
 
 @pytest.mark.parametrize("call", ["search", "recall"])

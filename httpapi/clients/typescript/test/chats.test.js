@@ -139,4 +139,5 @@ test("the README's chat takes any message", withNodes, async () => {
   const log = "x".repeat(3999) + "😀" + "worker 7 has lost its lease\n".repeat(2500);
   assert.equal(JSON.parse(await say("log", log)).message, log);
   assert.ok((await say("other", "Which worker has lost its lease?")).length < log.length / 4);
+  assert.ok((await say("log", "Thanks.")).length < log.length / 2);
 });
