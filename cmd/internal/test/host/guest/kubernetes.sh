@@ -52,7 +52,7 @@ service_takes_requests() {
 # fails on a kept connection.
 write_with_curl() {
   while kill -0 "$1" 2>/dev/null; do
-    curl -sS --http1.1 --max-time 30 --cacert k8s/admin/ca.crt --oauth2-bearer "$(<k8s/admin/token)" \
+    curl -sS --http1.1 --rate 10/s --max-time 30 --cacert k8s/admin/ca.crt --oauth2-bearer "$(<k8s/admin/token)" \
       -H 'Connection: close' -X PUT --json '{"content": "written with curl"}' -o /dev/null -w '%{http_code}\n' \
       'https://snipdb:8001/v1/collections/faq/docs/curl-[1-10]' || true
   done
@@ -77,7 +77,7 @@ rolling_restart_fails_no_write() {
   echo "curl's writes, by status:"
   sort curl-statuses | uniq -c
   test -s curl-statuses
-  test "$(grep -cv '^20[01]$' curl-statuses)" = 0
+  awk '!/^20[01]$/ { exit 1 }' curl-statuses
   echo "$count writes; the slowest took $slowest s"
   test "$(snipctl export faq | grep -c 'during the restart')" = $count
   in_pod doctor
