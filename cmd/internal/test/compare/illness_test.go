@@ -53,6 +53,7 @@ func BenchmarkIllNode(b *testing.B) {
 	}{
 		{"frozen_follower", frozenFollower}, {"frozen_leader", frozenLeader}, {"killed_leader", killedLeader},
 		{"five_voters", fiveVoters}, {"slow_leader", slowLeader}, {"slow_follower", slowFollower}, {"blip", blip},
+		{"idle", idle},
 	} {
 		for column, s := range systems {
 			b.Run(scenario.name+"/"+s.name(), func(b *testing.B) {
@@ -256,3 +257,18 @@ func secondsUntil(call func() error) string {
 }
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f", d.Seconds()) }
+
+// idle measures what watching for an ill node costs while all are well: the CPU time of three nodes without clients.
+func idle(tb testing.TB, s system, report reportFunc) {
+	const settling, measured = 10 * time.Second, 30 * time.Second
+	var pids []int
+	for _, voter := range s.startVoters(tb, 3) {
+		pids = append(pids, voter.pid)
+	}
+	time.Sleep(settling)
+	before := proctest.CPUTime(tb, pids...)
+	time.Sleep(measured)
+	used := proctest.CPUTime(tb, pids...) - before
+	perSecond := 1000 * used.Seconds() / measured.Seconds()
+	report("idle: CPU time of three nodes, in ms a second", fmt.Sprintf("%.1f", perSecond))
+}
