@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
@@ -100,12 +101,19 @@ func ownMemory(pid int) (int64, error) {
 	return kb << 10, err
 }
 
+// sizeOf returns the size of a folder's files. Hard links, as a snapshot has them, count once.
 func sizeOf(dir string) (size int64) {
+	counted := map[uint64]bool{} // by inode
 	_ = filepath.WalkDir(dir, func(_ string, d os.DirEntry, err error) error {
 		if err != nil {
 			return nil // removed meanwhile
 		}
-		if info, err := d.Info(); err == nil && info.Mode().IsRegular() {
+		info, err := d.Info()
+		if err != nil || !info.Mode().IsRegular() {
+			return nil
+		}
+		if inode := info.Sys().(*syscall.Stat_t).Ino; !counted[inode] {
+			counted[inode] = true
 			size += info.Size()
 		}
 		return nil

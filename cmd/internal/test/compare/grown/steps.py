@@ -14,6 +14,7 @@ from run import Run
 from table import Row
 
 CLEANUP_SECONDS = 12  # a node may be quiet for a while before it reclaims the space of deleted documents
+REST_SECONDS = 150  # a node frees its Raft log after a minute without writes, and replaced files after another
 HALF_OF_THE_SLOTS = 128
 COLD_SEARCHES = 10  # searches per row of the table
 READ_AHEAD_SECONDS = 0.01  # the kernel may still be reading ahead when the response arrives
@@ -27,6 +28,8 @@ def load(run: Run) -> None:
         run.store(node, range(run.data.documents))
         node.call("POST", "/v1/cluster/snapshot")
         row.notes.append(node.settle().rewritten_vectors())
+    with Row(run, f"  then at rest for {REST_SECONDS} s") as row:
+        time.sleep(REST_SECONDS)
         sizes = (run.data.raw_bytes, node.stored_bytes(), disk_bytes(data_dir))
         raw, stored, on_disk = (int(size / run.data.snippets) for size in sizes)
         row.notes.append(f"bytes a snippet: {raw} raw, {stored} in RocksDB, {on_disk} on disk")

@@ -2,6 +2,7 @@
 
 import argparse
 import tempfile
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
@@ -22,6 +23,8 @@ from tables import Figure
 from timing import Series, measure
 from workload import EMPTY, EXACT, Rows
 
+REST_SECONDS = 150  # a node frees its Raft log after a minute without writes, and replaced files after another
+
 
 class Run(NamedTuple):
     figures: list[Figure]
@@ -30,7 +33,9 @@ class Run(NamedTuple):
 
 
 def disk_mib(folder: Path) -> float:
-    return sum(path.stat().st_blocks * 512 for path in folder.rglob("*")) / 2**20
+    """Return the size of a folder, in which hard links count once. A snapshot links the database's files."""
+    blocks = {stat.st_ino: stat.st_blocks for stat in map(Path.stat, folder.rglob("*"))}
+    return sum(blocks.values()) * 512 / 2**20
 
 
 def read_files(folder: Path) -> None:
@@ -105,6 +110,8 @@ def main() -> None:
         with benchmark.serve_snipdb() as snipdb:
             snipdb.fill()
             snipdb.await_indexes()
+            progress(f"snipdb rests for {REST_SECONDS} s")
+            time.sleep(REST_SECONDS)
         peers = Peers(stack, folder, corpus, rows, benchmark.nearest)
         runs = []
         for number in range(args.runs):

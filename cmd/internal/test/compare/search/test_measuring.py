@@ -1,11 +1,13 @@
 """Tests of the measuring code, in which a bug wouldn't be visible in the printed tables."""
 
+import importlib
 import os
 import sys
 from collections import Counter
 from datetime import datetime
 from functools import partial
 from pathlib import Path
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -141,3 +143,11 @@ def test_each_of_the_users_days_has_one_chat(offset: int, hour: int) -> None:
     assert now.hour == hour
     assert [(now.date() - time.date()).days for time in times] == [2, 1, 0, 3]
     assert max(times) < now
+
+
+def test_a_file_with_two_names_counts_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "peers", Mock())  # The tests run without the peers' packages.
+    speed = importlib.import_module("speed")
+    (tmp_path / "live.blob").write_bytes(os.urandom(4 << 20))
+    os.link(tmp_path / "live.blob", tmp_path / "snapshot.blob")
+    assert speed.disk_mib(tmp_path) == pytest.approx(4, abs=0.5)
