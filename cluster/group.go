@@ -205,6 +205,7 @@ func (g *Group) build() {
 
 		trailingGivesWay: g.o.HoldForMembers,
 		needsTrailing:    g.parts.NeedsTrailingLog,
+		diverged:         g.Diverged,
 		staleBytes:       g.parts.StaleBytes,
 		spareLogBytes:    g.spareLogBytes,
 		logFileBytes:     g.logFileBytes,

@@ -58,6 +58,8 @@ type snapshots struct {
 	trailingGivesWay bool
 	// needsTrailing is Parts.NeedsTrailingLog.
 	needsTrailing func() bool
+	// diverged is Group.Diverged.
+	diverged func() error
 	// staleBytes is Parts.StaleBytes.
 	staleBytes func(snapshotID string) uint64
 	// spareLogBytes is loghold.Options.SpareBytes.

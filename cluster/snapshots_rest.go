@@ -36,7 +36,8 @@ type shrinker struct {
 // sealed files are ready for shrink.
 func (r *shrinker) prepare(ctx context.Context) (ready bool) {
 	s := r.snapshots
-	if !r.observeRest() {
+	// A diverged node keeps its old snapshot and its log, from which "snipdb inspect --replay" finds the fault.
+	if !r.observeRest() || s.diverged() != nil {
 		return false
 	}
 	if r.isWorthSealing() {

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 // newRestingCluster returns a cluster with the server's default hold, whose nodes check for rest at the given interval.
@@ -45,9 +47,10 @@ func rest(t *testing.T, r *shrinker) (ready bool) {
 	return r.prepare(t.Context())
 }
 
+// waitUntilShrunk allows for a rest that has begun before the last writes, after which too little is left to free.
 func (n *testNode) waitUntilShrunk(t *testing.T) {
 	t.Helper()
-	waitFor(t, "small log files", func() bool { return n.logFileBytes() < 1<<20 })
+	waitFor(t, "small log files", func() bool { return n.logFileBytes() < leastWaste })
 }
 
 func TestNodesAtRestGiveBackTheirLogs(t *testing.T) {
@@ -84,6 +87,17 @@ func TestANodeUnderWritesDoesNotShrink(t *testing.T) {
 	must(t, err)
 	if rest(t, r) {
 		t.Error("the node shrinks again, with nothing to free")
+	}
+}
+
+func TestADivergedNodeKeepsItsLog(t *testing.T) {
+	c := newRestingCluster(t, never, nil)
+	n := c.start("n1", 0)
+	c.writeWaste()
+	diverged := *n.snapshots
+	diverged.diverged = func() error { return contract.ErrDiverged }
+	if rest(t, &shrinker{snapshots: &diverged}) {
+		t.Error("the node shrinks")
 	}
 }
 

@@ -26,6 +26,9 @@ func (s *snapshots) upkeep(ctx context.Context) {
 	var freedAt time.Time
 	rest := &shrinker{snapshots: s}
 	for contract.Pause(ctx, s.upkeepInterval) && s.replica.raft.Load().State() != raft.Shutdown {
+		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
+			continue // a flush would fill the disk and then block, and so would a new file of the log
+		}
 		var reason string
 		take := s.renew
 		canShrink := rest.prepare(ctx)
@@ -43,9 +46,6 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			take = rest.shrink
 		default:
 			continue
-		}
-		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
-			continue // the flush would fill the disk, and then block
 		}
 		index, err := take(ctx)
 		freedAt = time.Now()

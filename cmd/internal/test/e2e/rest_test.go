@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -22,9 +23,12 @@ func startResting(t *testing.T, args ...string) *proctest.Cluster {
 }
 
 // shrink makes a node shrink although it has little to free, and waits for its snapshot.
-func shrink(n *proctest.Node) {
+func shrink(t *testing.T, n *proctest.Node) {
 	n.Arm(string(failpoint.RestWaste) + "=set(0)")
 	n.WaitLog("the node is at rest")
+	if strings.Contains(n.Log(), "snapshot failed") {
+		t.Fatalf("the snapshot of %s has failed", n.ID)
+	}
 }
 
 func logBounds(t *testing.T, n *proctest.Node) (first, last uint64) {
@@ -41,12 +45,16 @@ func TestARestLeavesNoGapInTheArchive(t *testing.T) {
 	store, config := scheduledBackups(t)
 	c := startResting(t, "--config", config)
 	n := c.Nodes[0]
+	waitArchived(t, store, 1, time.Now())
 	putOwned(c.Nodes, 0, 20)
 	_, written := logBounds(t, n)
-	shrink(n)
+	shrink(t, n)
 	if first, _ := logBounds(t, n); first <= written {
 		t.Fatalf("the log begins at %d, and the writes ended at %d", first, written)
 	}
+	// The archive records a gap only with the segment after it.
+	putOwned(c.Nodes, 20, 21)
+	waitArchived(t, store, 1, time.Now())
 	opened, err := backup.Open(t.Context(), "file://"+store, 0, time.Now)
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +72,7 @@ func TestShardsAtRestKeepTheirTrailingLogs(t *testing.T) {
 	nodes := append([]*proctest.Node{c.Nodes[0]}, c.AddShard("b", 1)...)
 	putOwned(nodes, 0, 20)
 	for _, n := range nodes {
-		shrink(n)
+		shrink(t, n)
 		if first, _ := logBounds(t, n); first != 1 {
 			t.Errorf("the log of %s begins at %d", n.ID, first)
 		}
