@@ -125,7 +125,7 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 			// almost nothing.
 			"--profile", "small", "--vector-memory", "64MiB", "--disk-low-bytes", "16MiB",
 			"--memory-limit", limit.String(),
-			"--drain-time", "1ms", // the only client is done when the node stops
+			"--drain-time", "10ms", // the only client is done when the node stops
 		}
 		if url != "" {
 			args = append(args, "--join", url)
