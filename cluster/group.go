@@ -23,6 +23,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // closeDrain is how long Close waits for the writes in flight.
@@ -189,6 +190,7 @@ func (g *Group) build() {
 	g.forwarder = g.newForwarder()
 	store := &recordingSnapshots{SnapshotStore: g.parts.Snapshots, dir: g.o.DataDir}
 	g.parts.Snapshots = store
+	upkeepNanos := failpoint.Value(failpoint.UpkeepInterval, int64(upkeepInterval))
 	g.snapshots = &snapshots{
 		replica:  g.replica,
 		log:      g.entries,
@@ -202,9 +204,12 @@ func (g *Group) build() {
 		hold:     g.newLogHold(),
 
 		trailingGivesWay: g.o.HoldForMembers,
+		needsTrailing:    g.parts.NeedsTrailingLog,
+		diverged:         g.Diverged,
 		staleBytes:       g.parts.StaleBytes,
 		spareLogBytes:    g.spareLogBytes,
-		upkeepInterval:   cmp.Or(g.o.tuning.upkeepInterval, upkeepInterval),
+		logFileBytes:     g.logFileBytes,
+		upkeepInterval:   cmp.Or(g.o.tuning.upkeepInterval, time.Duration(upkeepNanos)),
 	}
 	g.snapshots.source, _ = g.state.(appliedSnapshotter)
 	g.membership = &membership{

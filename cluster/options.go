@@ -54,7 +54,8 @@ type Options struct {
 	// a short time doesn't need a snapshot. Default 64 MiB.
 	TrailingBytes uint64
 	// HoldForMembers keeps more log than TrailingBytes while a member lags or doesn't respond. HoldForArchiver also
-	// keeps the entries that are not archived yet. Package loghold limits how much is kept.
+	// keeps the entries that are not archived yet. Package loghold limits how much is kept. With HoldForMembers, a node
+	// at rest also gives up its trailing log once no reader needs it.
 	HoldForMembers, HoldForArchiver bool
 
 	tuning tuning
@@ -157,6 +158,9 @@ type Parts struct {
 	Unflushed func() uint64
 	// StaleBytes returns the size of the files that the state has replaced and that only a snapshot still links.
 	StaleBytes func(snapshotID string) uint64
+	// NeedsTrailingLog reports whether Group.Commands must find past commands, as it must with several shards. A node
+	// at rest then keeps Options.TrailingBytes of log.
+	NeedsTrailingLog func() bool
 	// Admit runs on the leader, and checks a client's write against its token and the rate limits. If propose is
 	// false, it is a dry run that charges nothing to the limits.
 	Admit func(w contract.Write, propose bool) error

@@ -53,13 +53,19 @@ type snapshots struct {
 	limit    uint64 // bytes of log at which a snapshot is taken
 	trailing uint64 // bytes of log that are kept after a snapshot
 	hold     *loghold.Hold
-	// trailingGivesWay allows keeping less log than trailing on a small disk. It is false if the operator has set the
-	// size explicitly.
+	// trailingGivesWay allows keeping less log than trailing on a small disk, and at rest. It is false if the operator
+	// has set the size explicitly.
 	trailingGivesWay bool
+	// needsTrailing is Parts.NeedsTrailingLog.
+	needsTrailing func() bool
+	// diverged is Group.Diverged.
+	diverged func() error
 	// staleBytes is Parts.StaleBytes.
 	staleBytes func(snapshotID string) uint64
 	// spareLogBytes is loghold.Options.SpareBytes.
 	spareLogBytes func() int64
+	// logFileBytes is Group.logFileBytes.
+	logFileBytes func() uint64
 
 	upkeepInterval time.Duration
 }

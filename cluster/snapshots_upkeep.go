@@ -20,12 +20,18 @@ const (
 	snapshotRoom = 4 << 20
 )
 
-// upkeep takes a snapshot, even without writes, if the last one is lost, the disk is low, or the last one keeps many
-// replaced files. It runs until the context ends or Raft stops.
+// upkeep takes a snapshot, even without writes, if the last one is lost, the disk is low, the last one keeps many
+// replaced files, or the node is at rest and can shrink. It runs until the context ends or Raft stops.
 func (s *snapshots) upkeep(ctx context.Context) {
 	var freedAt time.Time
+	rest := &shrinker{snapshots: s}
 	for contract.Pause(ctx, s.upkeepInterval) && s.replica.raft.Load().State() != raft.Shutdown {
+		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
+			continue // a flush would fill the disk and then block, and so would a new file of the log
+		}
 		var reason string
+		take := s.renew
+		canShrink := rest.prepare(ctx)
 		switch {
 		case s.isLost():
 			reason = errSnapshotLost.Error()
@@ -35,13 +41,13 @@ func (s *snapshots) upkeep(ctx context.Context) {
 			reason = "the data disk is low"
 		case s.isStale(): // not rate-limited: each such snapshot frees much space, which a small disk may need at once
 			reason = "the old snapshot keeps replaced files"
+		case canShrink:
+			reason = "the node is at rest, and frees disk space"
+			take = rest.shrink
 		default:
 			continue
 		}
-		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
-			continue // the flush would fill the disk, and then block
-		}
-		index, err := s.renew(ctx)
+		index, err := take(ctx)
 		freedAt = time.Now()
 		switch {
 		case err == nil:

@@ -329,6 +329,18 @@ func (f *Files) EntryBytes(index uint64) uint64 {
 	return uint64(f.locations[index-f.first].length) - recordOverhead
 }
 
+// DiskBytes returns the size of all files, including deleted entries and the files that are kept for reuse.
+func (f *Files) DiskBytes() (bytes uint64) {
+	f.mu.RLock()
+	defer f.mu.RUnlock()
+	for _, file := range f.files {
+		if info, err := file.Stat(); err == nil {
+			bytes += uint64(info.Size())
+		}
+	}
+	return bytes
+}
+
 func (f *Files) record(index uint64) ([]byte, error) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
@@ -503,17 +515,24 @@ func (f *Files) beginFile() error {
 	return f.syncDir()
 }
 
-// removeFiles removes files without entries, the oldest first, but keeps a few.
+// removeFiles removes files without entries, the oldest first, but keeps a few that aren't sealed.
 func (f *Files) removeFiles() error {
 	removed := false
-	keep := f.filesToSpare()
 	for {
+		sealed := f.removed < f.sealed
+		keep := f.filesToSpare()
+		if sealed {
+			keep = 0
+		}
 		old := f.takeUnused(keep)
 		if old == nil {
 			break
 		}
 		if err := errors.Join(old.Close(), os.Remove(old.Name())); err != nil {
 			return err
+		}
+		if sealed {
+			failpoint.Hit(failpoint.PurgeLogFile)
 		}
 		removed = true
 	}

@@ -3,15 +3,14 @@ package raftlog
 import (
 	"errors"
 	"os"
-
-	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
 // A deleted entry stays in its file until the file is removed, or used again and overwritten that far. To erase
-// entries, a purge seals the files, deletes the entries in them, and removes the files.
+// entries, a purge seals the files, deletes the entries in them, and removes the files. A node at rest does the same to
+// free their space.
 
 // Seal makes the log continue in a file that has never had an entry, and returns the last index in the files before
-// that one. These are not used again. A restart forgets the seal.
+// that one. These are not used again, but removed once their entries are deleted. A restart forgets the seal.
 func (f *Files) Seal() (last uint64, err error) {
 	f.changes.Lock()
 	defer f.changes.Unlock()
@@ -29,7 +28,6 @@ func (f *Files) Seal() (last uint64, err error) {
 		f.unsynced = true
 		err = errors.Join(f.files[len(f.files)-1].Truncate(0), f.sync())
 	}
-	failpoint.Hit(failpoint.PurgeSealed)
 	_, last = f.bounds()
 	return last, err
 }
@@ -38,17 +36,7 @@ func (f *Files) Seal() (last uint64, err error) {
 func (f *Files) RemoveSealed() error {
 	f.changes.Lock()
 	defer f.changes.Unlock()
-	for f.removed < f.sealed {
-		old := f.takeUnused(0)
-		if old == nil {
-			break
-		}
-		if err := errors.Join(old.Close(), os.Remove(old.Name())); err != nil {
-			return err
-		}
-		failpoint.Hit(failpoint.PurgeLogFile)
-	}
-	return f.syncDir()
+	return f.removeFiles()
 }
 
 // takeReusable takes the oldest file out of the log if it has no entries and isn't sealed.

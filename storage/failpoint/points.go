@@ -221,8 +221,14 @@ const (
 	PurgeManifest Name = "purge.manifest"
 	// The Raft log has begun an empty file.
 	PurgeSealed Name = "purge.log.sealed"
-	// Some of the log's sealed files are removed, and the directory is not synced.
+	// Some of the log's sealed files are removed, and the directory is not synced. A node at rest gets here too.
 	PurgeLogFile Name = "purge.log.file"
+)
+
+// A node at rest frees disk space (package cluster).
+const (
+	// The Raft log has begun an empty file, and the snapshot is not taken. The next rest seals the log again.
+	RestSealed Name = "rest.log.sealed"
 )
 
 // Shutdown (packages cluster and cmd/internal/server/node).
@@ -243,6 +249,10 @@ const (
 	ExpireMaxRows Name = "fsm.expire.max_rows"
 	// Size of the Raft log's files. Only a log with several has some to use again.
 	LogFileBytes Name = "log.file_bytes"
+	// The time between two checks for a snapshot that the log's growth doesn't cause, in nanoseconds.
+	UpkeepInterval Name = "upkeep.interval_ns"
+	// The least space that a node at rest frees, in bytes.
+	RestWaste Name = "rest.waste_bytes"
 	// Snippets in a segment of the text index.
 	WordsSnippets Name = "words.segment_snippets"
 	// Operations in one batch of remember or forget, from 1 to 1,000.
@@ -311,6 +321,7 @@ var points = map[Name]kind{
 	RetireBefore: plain, RetireAfter: plain, SweepBefore: plain,
 	LogFileBefore: plain, LogFileAfter: plain,
 	PurgeCompacted: plain, PurgeManifest: plain, PurgeSealed: plain, PurgeLogFile: plain,
+	RestSealed: plain, RestWaste: value, UpkeepInterval: value,
 	CloseRaftBefore: plain, CloseRaftAfter: plain, CloseStoreBefore: plain, CloseStoreAfter: plain,
 	ExpireMaxRows: value, LogFileBytes: value, WordsSnippets: value, ClockOffset: value, ClockDrift: value,
 	StepWork: value, StepMargin: value, EntryMemory: value, FoundDocuments: value, BatchResultBytes: value,

@@ -187,6 +187,17 @@ func (h *Hold) Truncate(ctx context.Context) (held bool, err error) {
 	return keepFrom <= obsolete, err
 }
 
+// AreReadersPast reports whether no reader needs the entries up to index. The other members count even without
+// ForMembers, and one that doesn't respond needs all entries.
+func (h *Hold) AreReadersPast(ctx context.Context, index uint64) bool {
+	members := h.o.Members(ctx)
+	position, _ := h.slowest(members)
+	for _, m := range members {
+		position = min(position, m.Applied)
+	}
+	return position > index
+}
+
 // slowest returns the lowest position of a reader, and what kind of reader has it. The entry at that position stays
 // too, because Raft needs its term to send the next one.
 func (h *Hold) slowest(members []Member) (position uint64, reader string) {

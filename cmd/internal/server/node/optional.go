@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
+	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -64,6 +65,9 @@ var _ interface {
 
 // The optional method that package cluster calls on the reader of a snapshot.
 var _ interface{ SnapshotIndex() uint64 } = (*snapshot.Reader)(nil)
+
+// The optional method of raftlog.Store, with which a node at rest finds files that have no entries left.
+var _ interface{ DiskBytes() uint64 } = (*raftlog.Files)(nil)
 
 // The optional methods of shards.State, and of the views and searches that package shards keeps between two RPCs.
 var (

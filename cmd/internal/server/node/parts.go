@@ -100,6 +100,10 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		Expired:        s.fsm.Expired,
 		Watched:        s.fsm.Notifier().Watched,
 
+		// After one shard is recovered, the others search their logs for the transactions that it has lost. A node of
+		// a further shard may have no copy of the catalog yet.
+		NeedsTrailingLog: func() bool { return s.config.Shard != shards.Default || s.shards.Several() },
+
 		Costs: &cluster.EntryCosts{
 			Estimate:    s.fsm.Cost,
 			MemoryLimit: s.budget().entry,

@@ -56,6 +56,16 @@ var (
 // smallFiles gives the log many files, which are used again or removed.
 const smallFiles = string(failpoint.LogFileBytes) + "=set(65536)"
 
+// shortRests makes a node shrink its log about once a second. The checks are so close together that even a node under
+// load counts as at rest.
+const shortRests = string(failpoint.UpkeepInterval) + "=set(50000000)," + string(failpoint.RestWaste) + "=set(1)"
+
+var (
+	leaderRests   = drive{name: "leader-rests", nodes: 3, args: wholeLog, values: shortRests, kill: killLeader}
+	followerRests = drive{name: "follower-rests", nodes: 3, args: wholeLog, values: shortRests, kill: killFollower}
+	aloneRests    = drive{name: "single-node-rests", nodes: 1, args: wholeLog, values: shortRests, kill: killLeader}
+)
+
 var (
 	formFirst         = drive{name: "first-node-forms-cluster", nodes: 3, args: wholeLog, former: 1}
 	formAlone         = drive{name: "single-node-forms-cluster", nodes: 1, args: wholeLog, former: 1}

@@ -139,6 +139,13 @@ var matrix = []row{
 	{point: failpoint.LogFileAfter, within: 3, drive: leaderLogFiles},
 	{point: failpoint.LogFileAfter, within: 3, drive: followerLogFiles},
 
+	// A node at rest seals its log, takes a snapshot, and removes the sealed files.
+	{point: failpoint.RestSealed, within: 2, drive: leaderRests},
+	{point: failpoint.RestSealed, within: 2, drive: followerRests},
+	{point: failpoint.RestSealed, within: 2, drive: aloneRests},
+	{point: failpoint.LogDeleteBefore, within: 2, drive: leaderRests},
+	{point: failpoint.PurgeLogFile, within: 2, drive: followerRests},
+
 	// Segments of the full-text index are written and merged.
 	{point: failpoint.WordsSegment, within: 12, drive: leaderIndexes},
 	{point: failpoint.WordsSegment, within: 12, drive: followerIndexes},
