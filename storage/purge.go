@@ -178,7 +178,13 @@ func (p *purge) awaitDeletion(paths []string) error {
 	if err := p.n.db.EnableFileDeletions(false); err != nil {
 		return err
 	}
-	return p.await("the deletion of the database's old files", func() bool { return allGone(paths) })
+	for _, path := range paths {
+		what := "the deletion of the database's old file " + filepath.Base(path)
+		if err := p.await(what, func() bool { return isGone(path) }); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // usesAny reports whether one of the files is a table file of the current version. Blob files follow their tables.
@@ -275,8 +281,10 @@ func matching(dir, pattern string) (paths []string, err error) {
 }
 
 func allGone(paths []string) bool {
-	return !slices.ContainsFunc(paths, func(path string) bool {
-		_, err := os.Lstat(path)
-		return !errors.Is(err, os.ErrNotExist)
-	})
+	return !slices.ContainsFunc(paths, func(path string) bool { return !isGone(path) })
+}
+
+func isGone(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, os.ErrNotExist)
 }

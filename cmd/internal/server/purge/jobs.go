@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -31,6 +32,8 @@ const (
 	// is down from the start is given firstSilenceLimit.
 	silenceLimit      = time.Minute
 	firstSilenceLimit = 2 * time.Second
+	// reportInterval is how often a node logs what a running step is doing. Most steps end before the first report.
+	reportInterval = time.Minute
 )
 
 // jobLimits bound the jobs of a node. Results don't expire: the coordinator polls an ended job again after the slowest
@@ -135,6 +138,8 @@ func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 	}
 	state := jobState{attempt: uuid.NewString(), origin: r.origin()}
 	job, err := r.jobs.Start(in, state, func(ctx context.Context, job *jobs.Job[jobState]) error {
+		stop := r.reportProgress(ctx, func() string { return job.Status().State.doing })
+		defer stop()
 		index, err := step(ctx, in, func(doing string) {
 			job.Update(func(s *jobState) { s.doing = doing })
 		})
@@ -145,6 +150,22 @@ func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 		return nil, errors.New("the node is busy with other purges")
 	}
 	return job, err
+}
+
+// reportProgress logs what a step is doing, until stop is called. A step may wait for an hour, and a script that runs
+// "snipctl purge" doesn't show what for.
+func (r *Runner) reportProgress(ctx context.Context, doing func() string) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wait sync.WaitGroup
+	wait.Go(func() {
+		for contract.Pause(ctx, reportInterval) {
+			r.log.Info("the purge is still running on this node", "doing", doing())
+		}
+	})
+	return func() {
+		cancel()
+		wait.Wait()
+	}
 }
 
 // runOn runs a job on a node, which may be this one, and waits for its end. doing is told the job's progress.
