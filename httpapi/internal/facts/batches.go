@@ -19,7 +19,8 @@ import (
 //  3. The commit comes last, because its key marks the request as done.
 //
 // Shorter lifetimes are the exception. If the commit were refused, by a quota for example, former versions would expire
-// for a fact that was never stored. So those that don't fit follow the commit, and a replay of the commit finishes them.
+// for a fact that was never stored. So those that don't fit follow the commit, and a replay of the commit finishes
+// them.
 
 // batchOperations returns the number of operations beyond which a call is divided.
 func batchOperations() int { return int(failpoint.Value(failpoint.FactOperations, snippet.MaxBatch)) }

@@ -19,8 +19,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file checks that a request which takes several commands keeps the promises of one. It makes each call as a client
-// does, on a cluster that needs one command and on one that needs several, and compares their exports.
+// This file checks that a request which takes several commands keeps the promises of one. It makes each call as a
+// client does, on a cluster that needs one command and on one that needs several, and compares their exports.
 
 // The promises, by the names under which a failure reports them.
 const (
