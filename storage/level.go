@@ -10,7 +10,7 @@ import (
 //
 // Every state has a level. The leader raises it by a command once all members know the next one; until then,
 // everything is written as the older releases do. fsm/command/DESIGN.md says how to change a format.
-const FormatLevel = 11
+const FormatLevel = 12
 
 // TitlesLevel is the format level at which texts began to be indexed together with their document's title. From this
 // level on, a new title gives all snippets of the document new numbers (Batch.RenewText).

@@ -163,6 +163,9 @@ const BackdatedLevel = 10
 // Place.After and Place.InOwnerSlot.
 const CatalogLevel = 10
 
+// LargeMetadataLevel is the format level from which a document's metadata may be larger than 64 KiB.
+const LargeMetadataLevel = 12
+
 // newestLevel is the level at which all fields may be used.
 var newestLevel = slices.Max(slices.Collect(maps.Values(newFields)))
 
