@@ -261,9 +261,10 @@ func (c *change) patchPointIndexes(patch string) error {
 		return nil
 	}
 	merged, err := snippet.MergeMetadata([]byte(c.coll.PointIndexes), []byte(patch))
-	if err != nil { // its text may differ between releases of Go, so it must not be in a result
+	// The error's text may differ between releases of Go, so it must not be in a result.
+	if err != nil || len(merged) > snippet.MaxPointIndexesBytes {
 		return refuse(command.Outcome_LIMIT_EXCEEDED,
-			"point_indexes must stay a JSON object of at most %d bytes: remove some", snippet.MaxMetadataBytes)
+			"point_indexes must stay a JSON object of at most %d bytes: remove some", snippet.MaxPointIndexesBytes)
 	}
 	c.coll.PointIndexes = string(merged)
 	return nil
@@ -431,7 +432,7 @@ func (c *change) patchDocuments(in *command.PatchDocuments) (*command.Result, er
 		}
 		stored := *d
 		c.stored = &stored
-		if err := mergeMetadata(d, in.GetMetadataPatch()); err != nil {
+		if err := c.mergeMetadata(d, in.GetMetadataPatch()); err != nil {
 			return nil, err
 		}
 		if _, err := c.store(d, command.Outcome_UPDATED); err != nil {

@@ -226,9 +226,9 @@ func (c *change) validateDocument(in *command.PutDocument) error {
 	if err != nil {
 		return invalid(err)
 	}
-	if len(in.GetMetadata()) > snippet.MaxMetadataBytes {
+	if len(in.GetMetadata()) > c.maxMetadataBytes() {
 		return refuse(command.Outcome_INVALID, "metadata may have at most %d bytes, it has %d",
-			snippet.MaxMetadataBytes, len(in.GetMetadata()))
+			c.maxMetadataBytes(), len(in.GetMetadata()))
 	}
 	if n := len(in.GetSnippets()); n > c.f.rules.maxSnippets {
 		return refuse(command.Outcome_LIMIT_EXCEEDED, "a document has at most %d snippets, this one has %d",
@@ -400,23 +400,32 @@ func (c *change) patchDocument(in *command.PatchDocument) (*command.Result, erro
 		// import (see setTimes).
 		c.backdate(d, max(in.GetSavedMs(), d.WrittenMs()))
 	}
-	if err := mergeMetadata(d, in.GetMetadataPatch()); err != nil {
+	if err := c.mergeMetadata(d, in.GetMetadataPatch()); err != nil {
 		return nil, err
 	}
 	return c.store(d, command.Outcome_UPDATED)
 }
 
+// maxMetadataBytes returns the limit of a document's metadata at the state's format level.
+func (c *change) maxMetadataBytes() int {
+	if c.sys.level < command.LargeMetadataLevel {
+		return snippet.OldMetadataBytes
+	}
+	return snippet.MaxMetadataBytes
+}
+
 // mergeMetadata applies a patch to a document's metadata.
-func mergeMetadata(d *snippet.Document, patch []byte) (err error) {
+func (c *change) mergeMetadata(d *snippet.Document, patch []byte) (err error) {
 	if len(patch) == 0 {
 		return nil
 	}
+	d.Metadata, err = snippet.MergeMetadata(d.Metadata, patch)
 	// Don't use the error's text: encoding/json may change it with a release of Go, and
 	// results must be the same on all nodes.
-	if d.Metadata, err = snippet.MergeMetadata(d.Metadata, patch); err != nil {
+	if err != nil || len(d.Metadata) > c.maxMetadataBytes() {
 		return refuse(command.Outcome_INVALID,
 			"the metadata patch does not give metadata within the limits of %d bytes and %d levels",
-			snippet.MaxMetadataBytes, snippet.MaxMetadataDepth)
+			c.maxMetadataBytes(), snippet.MaxMetadataDepth)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -90,7 +91,7 @@ func hasPointIndexes(coll *snippet.Collection, patch *json.RawMessage) bool {
 		return true
 	}
 	// This limits the patch's depth. Merging parses a value again for each level above it.
-	canonical, err := snippet.CanonicalMetadata("point_indexes", *patch)
+	canonical, err := write.CanonicalPointIndexes("point_indexes", *patch)
 	if err != nil {
 		return false
 	}

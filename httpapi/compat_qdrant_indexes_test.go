@@ -130,7 +130,7 @@ func TestQdrantAcceptsIndexesThatItCannotList(t *testing.T) {
 	}
 
 	// The list has room for only one of these fields.
-	first := strings.Repeat("x", snippet.MaxMetadataBytes/2)
+	first := strings.Repeat("x", snippet.MaxPointIndexesBytes/2)
 	second := first + "y"
 	n.result(t, "PUT", indexPath, `{"field_name":"`+first+`","field_schema":"bool"}`, root...)
 	n.result(t, "PUT", indexPath, `{"field_name":"`+second+`","field_schema":"bool"}`, root...)

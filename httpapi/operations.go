@@ -51,6 +51,7 @@ func (s *service) connectOperations() {
 		Parser:          o.Parser,
 		Sharded:         s.sharded,
 		BelowLevel:      s.belowLevel,
+		RequireLevel:    s.backend.RequireLevel,
 		MaxTimeout:      o.MaxTimeout,
 		Now:             o.expiryTime,
 		Memory:          s.memory,

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // migrationLevel is the format level that the source and the targets of a migration need. A target below it can't store
@@ -14,14 +15,21 @@ import (
 const migrationLevel = command.RenewalLevel
 
 // levelFor returns the format level that a target needs to store the data in steps. That is migrationLevel, unless a
-// document has a field from a later level. So during an upgrade, a migration goes on until it meets such a document.
+// document has a field or a size from a later level. So during an upgrade, a migration goes on until it meets such a
+// document.
 func levelFor(steps []Step) uint32 {
+	level := uint32(migrationLevel)
 	for _, step := range steps {
-		if slices.ContainsFunc(step.Here.GetMoveHere().GetDocuments(), (*command.MovedDocument).GetBackdated) {
-			return command.BackdatedLevel
+		for _, moved := range step.Here.GetMoveHere().GetDocuments() {
+			if moved.GetBackdated() {
+				level = max(level, command.BackdatedLevel)
+			}
+			if len(moved.GetDocument().GetMetadata()) > snippet.OldMetadataBytes {
+				level = max(level, command.LargeMetadataLevel)
+			}
 		}
 	}
-	return migrationLevel
+	return level
 }
 
 // checkLevels returns an error if steps move data, and this shard or one of its targets is below the format level

@@ -64,7 +64,7 @@ func newStaging(c *command.Command) (*staging, *command.Command, error) {
 // mayExceed spares small puts the exact computation of their size.
 func mayExceed(put *command.PutDocument, entryBytes int) bool {
 	const snippetOverhead = 256 // the hash, the model's name and the framing
-	n := 0
+	n := len(put.GetMetadata())
 	for _, in := range put.GetSnippets() {
 		n += len(in.GetContent()) + len(in.GetVector()) + snippetOverhead
 	}

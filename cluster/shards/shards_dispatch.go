@@ -153,8 +153,12 @@ func (s *Shards) ModelInOtherShards(ctx context.Context, collection string) (str
 }
 
 // RequireLevel returns nil if all shards have reached a format level. If a shard is below it, the error wraps
-// command.ErrLevel. Failing that, a shard that doesn't respond causes a *contract.ShardError.
+// command.ErrLevel. Failing that, a shard that doesn't respond causes a *contract.ShardError. No shard is asked once
+// the catalog has recorded the level.
 func (s *Shards) RequireLevel(ctx context.Context, level uint32) error {
+	if s.catalog.current().GetLevel() >= level {
+		return nil
+	}
 	return s.client.requireLevel(ctx, level)
 }
 

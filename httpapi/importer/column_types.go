@@ -124,7 +124,7 @@ func (c *columnType) observeJSON(cell string) typeSet {
 }
 
 func (c *columnType) observeArray(cell string) typeSet {
-	if c.possible&typeArray == 0 || len(cell) > snippet.MaxMetadataBytes {
+	if c.possible&typeArray == 0 || len(cell) > snippet.OldMetadataBytes {
 		return 0
 	}
 	fits := anyArray

@@ -56,7 +56,7 @@ func (m *matter) fields() (fields, error) {
 		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-limit.MaxDepth, 0)
 	}
 	// Front matter above 32 KiB, half of what metadata may have, stays in the text.
-	if len(m.text) > snippet.MaxMetadataBytes/2 || nesting > maxMatterBrackets {
+	if len(m.text) > snippet.OldMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
 	}
 	var values any
@@ -72,7 +72,7 @@ func (m *matter) fields() (fields, error) {
 		if len(file.Docs) != 1 {
 			return nil, errors.New("the front matter is not one YAML document")
 		}
-		c := yamlConverter{anchors: map[string]ast.Node{}, left: snippet.MaxMetadataBytes}
+		c := yamlConverter{anchors: map[string]ast.Node{}, left: snippet.OldMetadataBytes}
 		values = c.value(file.Docs[0].Body, "", 0)
 		if c.left < 0 {
 			return nil, errLargeMatter

@@ -52,10 +52,10 @@ func (in *input) restoreKeys(rec *record, metadata map[string]any) {
 		}
 		raw, _ := json.Marshal(metadata) // fill reports the error, if there is one
 		switch {
-		case len(raw) > snippet.MaxMetadataBytes && isStored:
+		case len(raw) > snippet.OldMetadataBytes && isStored:
 			delete(metadata, v.key)
 			in.Note(fmt.Sprintf("the metadata key %.60q is stored as %.60q, because both don't fit", v.key, name))
-		case len(raw) > snippet.MaxMetadataBytes:
+		case len(raw) > snippet.OldMetadataBytes:
 			delete(metadata, v.key)
 			in.Note(fmt.Sprintf("the metadata key %.60q is stored only as the id, title or text, for its size", v.key))
 		case isStored:

@@ -76,7 +76,8 @@ func (r *reader) payloadEdit(ctx context.Context, p *point, payload []byte) (edi
 	oldText := textIn(p.payload)
 	newText := textIn(metadata)
 	patch, expressible := appendMergePatch(nil, p.payload, jsontext.Value(jsonbody.Metadata(metadata)))
-	if expressible && len(patch) <= snippet.MaxMetadataBytes && oldText == newText {
+	// A patch also names the keys that it removes. So it may be too large where the payload itself isn't.
+	if expressible && len(patch) <= snippet.OldMetadataBytes && oldText == newText {
 		return r.patchEdit(p, patch, len(metadata)), nil
 	}
 	// A put keeps the vector of a text that stays the same.

@@ -107,7 +107,7 @@ func (r *Request) patchIndexes(ctx context.Context, changes map[string]any) erro
 		return nil
 	}
 	merged, err := snippet.MergeMetadata([]byte(coll.PointIndexes), patch)
-	if err != nil || len(patch) > snippet.MaxMetadataBytes { // the list is full
+	if err != nil || max(len(patch), len(merged)) > snippet.MaxPointIndexesBytes { // the list is full
 		return nil
 	}
 	if string(merged) == coll.PointIndexes { // applications create their indexes at every start

@@ -109,7 +109,10 @@ func (r *Request) decodePayload(ctx context.Context) (selector, jsontext.Value, 
 		return in.selector, nil, apierr.Field("payload", "is missing")
 	}
 	payload, err := checkPayload("payload", in.Payload)
-	return in.selector, payload, err
+	if err != nil {
+		return in.selector, nil, err
+	}
+	return in.selector, payload, r.Write.CheckMetadataLevel(ctx, "payload", payload)
 }
 
 // SetPayload sets top-level keys of payloads, and removes those whose new value is null.
@@ -176,7 +179,8 @@ func (r *Request) DeletePayload(ctx context.Context) error {
 	return r.changePayloads(ctx, in.selector, removalPatch(paths), remove)
 }
 
-// removalPatch returns the canonical merge patch that removes some paths, or nil unless all are top-level keys.
+// removalPatch returns the canonical merge patch that removes some paths, or nil unless all are top-level keys and
+// the patch is small enough for every format level.
 func removalPatch(paths *projection) []byte {
 	nulls := map[string]any{}
 	for key, below := range paths.next {
@@ -187,6 +191,9 @@ func removalPatch(paths *projection) []byte {
 	}
 	encoded, _ := json.Marshal(nulls)                  // the names come from valid JSON
 	patch, _ := snippet.CanonicalMetadata("", encoded) // nil if it is too large
+	if len(patch) > snippet.OldMetadataBytes {
+		return nil
+	}
 	return patch
 }
 

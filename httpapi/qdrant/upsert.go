@@ -25,6 +25,10 @@ const nodeKey = "_node_content"
 // noText is the text of a point without one. A snippet can't be empty, and no search matches this.
 const noText = "-"
 
+// maxTextBytes bounds the searchable copy of a payload's text. It is what an atomic command has left beside the largest
+// payload, title and vector. The payload itself is always stored whole.
+const maxTextBytes = 900 << 10
+
 type pointInput struct {
 	ID      pointID        `json:"id"`
 	Vector  vectorInput    `json:"vector"`
@@ -194,7 +198,11 @@ func (r *Request) Upsert(ctx context.Context) error {
 		return err
 	}
 	for i := range in.Points {
-		if err := in.Points[i].normalize(fmt.Sprintf("points[%d].", i), coll); err != nil {
+		at := fmt.Sprintf("points[%d].", i)
+		if err := in.Points[i].normalize(at, coll); err != nil {
+			return err
+		}
+		if err := r.Write.CheckMetadataLevel(ctx, at+"payload", in.Points[i].Payload); err != nil {
 			return err
 		}
 	}
@@ -244,10 +252,7 @@ func (p *pointInput) document() *wire.DocumentInput {
 
 // checkPayload returns a payload as metadata.
 func checkPayload(field string, payload []byte) ([]byte, error) {
-	if len(payload) > write.MaxRawMetadata { // parsing takes many times as much memory
-		return nil, apierr.Field(field, "may have at most %d bytes, it has %d", snippet.MaxMetadataBytes, len(payload))
-	}
-	metadata, err := snippet.CanonicalMetadata(field, payload)
+	metadata, err := write.CanonicalMetadata(field, payload)
 	// To snipdb's filters the key "a.b" hides the b in a, so a pushed-down filter would lose the point.
 	members(metadata, func(name string, _ jsontext.Value) bool {
 		if strings.Contains(name, ".") && hasNested(metadata, strings.Split(name, ".")) {
@@ -272,7 +277,7 @@ func textIn(payload jsontext.Value) string {
 	_ = json.Unmarshal(payload, &found) // a canonical object, or empty
 	for _, key := range textKeys {
 		if text, _ := textOf(found[key]); text != "" {
-			return text
+			return cutText(text)
 		}
 	}
 	var node struct {
@@ -280,5 +285,13 @@ func textIn(payload jsontext.Value) string {
 	}
 	encoded, _ := textOf(found[nodeKey])
 	_ = json.Unmarshal([]byte(encoded), &node)
-	return cmp.Or(node.Text, noText)
+	return cmp.Or(cutText(node.Text), noText)
+}
+
+// cutText returns the whole characters among the first maxTextBytes of a text.
+func cutText(text string) string {
+	if len(text) <= maxTextBytes {
+		return text
+	}
+	return strings.ToValidUTF8(text[:maxTextBytes], "")
 }

@@ -12,8 +12,15 @@ const (
 	MaxNameBytes = 128
 	// MaxTitleBytes bounds a title.
 	MaxTitleBytes = 4 << 10
-	// MaxMetadataBytes bounds a document's metadata in canonical form.
-	MaxMetadataBytes = 64 << 10
+	// MaxMetadataBytes bounds a document's metadata in canonical form: agents keep the results of tools there. Below
+	// format level 12 it is OldMetadataBytes.
+	MaxMetadataBytes = 1 << 20
+	OldMetadataBytes = 64 << 10
+	// MaxRawMetadataBytes bounds metadata as it is sent. It leaves room for indentation and for escapes, which take up
+	// to six bytes for one.
+	MaxRawMetadataBytes = 6 * MaxMetadataBytes
+	// MaxPointIndexesBytes bounds the indexes that a collection lists for Qdrant's API, in canonical form.
+	MaxPointIndexesBytes = 64 << 10
 	// MaxMetadataDepth bounds the nesting of metadata.
 	MaxMetadataDepth = 16
 	// MaxContentBytes bounds the text of one snippet: agents store their whole state in one. At

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -129,6 +130,11 @@ var sentinels = []struct {
 // follows the field's name in the message. The Python and TypeScript clients match its first words.
 const NeedsUpgrade = "needs all nodes to run the new release: finish the upgrade first"
 
+// oldMetadataLimit matches the state machine's refusals of metadata below command.LargeMetadataLevel. Only it knows how
+// large a patch makes the metadata, and its texts are part of the stored format.
+var oldMetadataLimit = regexp.MustCompile(
+	`^(metadata may have at most|the metadata patch does not give metadata within the limits of) 65536 bytes`)
+
 // Translate is the table from errors to the API's codes. The order matters: an
 // unknown outcome stays unknown, whatever caused it.
 func Translate(err error) *Error {
@@ -248,6 +254,9 @@ func Refusal(r *command.Result, batch bool) error {
 	if code == wire.CodeOwnerConflict { // the state machine's text is part of the stored format
 		e.Detail += "; give the document another id. " +
 			`For each owner to have its own ids, create a collection with {"ids": "per_owner"}`
+	}
+	if r.GetOutcome() == command.Outcome_INVALID && oldMetadataLimit.MatchString(e.Detail) {
+		e.Detail += fmt.Sprintf("; metadata of up to %d bytes %s", snippet.MaxMetadataBytes, NeedsUpgrade)
 	}
 	if !batch {
 		return e

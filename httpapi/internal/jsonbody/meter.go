@@ -43,8 +43,8 @@ const (
 	maxDepth = 256
 	// shortRawBytes is the length up to which raw JSON is not charged, because parsing it takes little memory.
 	shortRawBytes = 1 << 10
-	// maxRawMembers is the most members that are ever parsed at once, because metadata of over 1 MiB is refused unread.
-	maxRawMembers = 1 << 20 / len(`"":0,`)
+	// maxRawMembers is the most members that are ever parsed at once, because longer metadata is refused unread.
+	maxRawMembers = snippet.MaxRawMetadataBytes / len(`"":0,`)
 )
 
 // These are the bytes that values take besides their Go types and their texts.

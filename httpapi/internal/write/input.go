@@ -29,6 +29,8 @@ type Builder struct {
 	embedders Embedders
 	// maxTextBytes bounds the texts of one put. They are indexed at once, which takes about ten times their size.
 	maxTextBytes int64
+	// checkLevel is Operation.CheckMetadataLevel.
+	checkLevel func(field string, metadata []byte) error
 	// split returns the snippets for one text of a document that has Split set.
 	split func(in *wire.DocumentInput, text string) ([]wire.SnippetInput, error)
 }
@@ -103,17 +105,13 @@ func (b *Builder) PutDocument(id string, in *wire.DocumentInput) (*command.Mutat
 	return &command.Mutation{Collection: b.collection, Op: &command.Mutation_PutDocument{PutDocument: doc}}, nil
 }
 
-// MaxRawMetadata bounds metadata as it is sent. It leaves room for escapes and indentation, which the limit on stored
-// metadata doesn't count.
-const MaxRawMetadata = 16 * snippet.MaxMetadataBytes
-
-// Metadata returns metadata in its canonical form. It checks the size first, because parsing takes many times as much
-// memory.
+// Metadata returns a document's metadata, or a patch of it, in its canonical form.
 func (b *Builder) Metadata(raw []byte) ([]byte, error) {
-	if len(raw) > MaxRawMetadata {
-		return nil, b.wrong("metadata", "may have at most %d bytes, it has %d", snippet.MaxMetadataBytes, len(raw))
+	metadata, err := CanonicalMetadata(b.field("metadata"), raw)
+	if err != nil {
+		return nil, err
 	}
-	return snippet.CanonicalMetadata(b.field("metadata"), raw)
+	return metadata, b.checkLevel(b.field("metadata"), metadata)
 }
 
 // optionalTime validates a time for which 0 means none, and returns it in Unix milliseconds.
@@ -277,10 +275,7 @@ func (b *Builder) PutCollection(in *wire.CollectionInput) (*command.Mutation, er
 		}
 	}
 	if in.PointIndexes != nil {
-		if len(*in.PointIndexes) > MaxRawMetadata { // parsing takes many times as much memory
-			return nil, b.wrong("point_indexes", "may have at most %d bytes", snippet.MaxMetadataBytes)
-		}
-		patch, err := snippet.CanonicalMetadata(b.field("point_indexes"), *in.PointIndexes)
+		patch, err := CanonicalPointIndexes(b.field("point_indexes"), *in.PointIndexes)
 		if err != nil {
 			return nil, err
 		}

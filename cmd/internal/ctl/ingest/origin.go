@@ -101,7 +101,7 @@ func (o origin) of(item *importer.Item) origin {
 
 // hasRoomForLines is false for large metadata, which the lines could take over its limit.
 func hasRoomForLines(doc *wire.DocumentInput) bool {
-	return len(doc.Metadata) <= snippet.MaxMetadataBytes/2
+	return len(doc.Metadata) <= snippet.OldMetadataBytes/2
 }
 
 // addTo adds the origin to a document's metadata.

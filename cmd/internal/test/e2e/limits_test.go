@@ -137,7 +137,7 @@ func TestDocumentedLimitsCanBeReachedOnOneShardAndTwo(t *testing.T) {
 	})
 }
 
-// A full page of documents with metadata of the maximum size doesn't fit into one message between two nodes.
+// A full page of documents with large metadata doesn't fit into one message between two nodes.
 //
 //test:shards
 func TestLargestPageOfAnotherShard(t *testing.T) {
@@ -146,7 +146,7 @@ func TestLargestPageOfAnotherShard(t *testing.T) {
 	c := proctest.Start(t, proctest.Options{Nodes: 1})
 	c.AddShard("b", 1)
 	const collection = "/v1/collections/large"
-	metadata := map[string]any{"v": strings.Repeat("x", snippet.MaxMetadataBytes-len(`{"v":""}`))}
+	metadata := map[string]any{"v": strings.Repeat("x", snippet.OldMetadataBytes-len(`{"v":""}`))}
 	var ids []string
 	var documents []map[string]any
 	for i := range snippet.MaxPage {
