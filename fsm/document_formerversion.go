@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strconv"
 
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -11,18 +12,14 @@ import (
 // inherited expiry is meant only for the replaced text, so it must be undone if the document gets another text. This is
 // done here because any write may change the text, and only the state machine sees all writes.
 
-const (
-	// ownExpiryLevel is the format level from which a former version gets its own expiry back when its text changes.
-	ownExpiryLevel = 9
-	// maxExpiresMs is the end of the year 9999, the last time that the API can show.
-	maxExpiresMs = 253_402_300_799_999
-)
+// maxExpiresMs is the end of the year 9999, the last time that the API can show.
+const maxExpiresMs = 253_402_300_799_999
 
 // restoreOwnExpiry gives a fact's former version its original expiry back when a write changes its text. It does
 // nothing if a client has meanwhile replaced the inherited expiry with another one.
 func (c *change) restoreOwnExpiry(d *snippet.Document) {
 	keepsExpiry := c.stored != nil && d.ExpiresMs != 0 && d.ExpiresMs == c.stored.ExpiresMs
-	if !c.textChanged || !keepsExpiry || c.sys.level < ownExpiryLevel {
+	if !c.textChanged || !keepsExpiry || c.sys.level < command.OwnExpiryLevel {
 		return
 	}
 	mark := objectOf(objectOf(c.stored.Metadata)["_snipdb_replaced_text"])

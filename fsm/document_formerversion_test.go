@@ -29,9 +29,9 @@ func TestAnotherTextEndsTheExpiryOfAFormerVersion(t *testing.T) {
 		m.must(deleteDoc("d"))
 	}
 	former := put(short, own, a, b)
-	m.one(setLevel(ownExpiryLevel - 1))
+	m.one(setLevel(command.OwnExpiryLevel - 1))
 	check("below the format level", former, appendSnips("d", c), short)
-	m.one(setLevel(ownExpiryLevel))
+	m.one(setLevel(command.OwnExpiryLevel))
 	check("an append", former, appendSnips("d", c), own)
 	check("a permanent document", put(short, 0, a), appendSnips("d", c), 0)
 	check("a snippet", former, putSnip("d", 1, c), own)

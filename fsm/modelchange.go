@@ -13,7 +13,7 @@ import (
 
 // resumeLevel is the format level from which a COPY step updates OldModelGone in a shard that has already begun the
 // same change of the model.
-const resumeLevel = 11
+const resumeLevel = command.UnidentifiedServesLevel
 
 // changeModel applies one step of a change of the collection's model.
 func (c *change) changeModel(in *command.ModelChange) error {

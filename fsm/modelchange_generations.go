@@ -72,10 +72,6 @@ func (c *change) uncountDocument(d *snippet.Document) error {
 	return nil
 }
 
-// unidentifiedServesLevel is the format level from which a vector that could belong to either generation joins the
-// serving generation.
-const unidentifiedServesLevel = 11
-
 // isWaitingVector reports whether the vector in a write belongs to the waiting generation. m is the stored snippet if
 // its text stays the same, and otherwise nil.
 func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMeta) bool {
@@ -83,7 +79,7 @@ func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMet
 	if known {
 		return waiting
 	}
-	if c.sys.level >= unidentifiedServesLevel {
+	if c.sys.level >= command.UnidentifiedServesLevel {
 		// The vector fits both generations, and the serving one is the safer choice. The embedder can always make the
 		// waiting vector, whereas a client's vector would be lost for good if it waited and the change were cancelled.
 		return false
@@ -95,11 +91,11 @@ func (c *change) isWaitingVector(in *command.SnippetInput, m *storage.SnippetMet
 }
 
 // keepUnnamedVector rescues a client's vector that is about to be removed with a cancelled generation. Below
-// unidentifiedServesLevel, a vector that named no model joined the waiting generation. If it is the snippet's only
-// vector, it moves to the serving generation, where the current level would have put it.
+// command.UnidentifiedServesLevel, a vector that named no model joined the waiting generation. If it is the snippet's
+// only vector, it moves to the serving generation, where the current level would have put it.
 func (c *change) keepUnnamedVector(d *snippet.Document, m *storage.SnippetMeta) {
 	cancelled := c.coll.Retiring() && m.Second.Space == c.coll.Retired.Space
-	if !cancelled || m.Embedded || c.sys.level < unidentifiedServesLevel {
+	if !cancelled || m.Embedded || c.sys.level < command.UnidentifiedServesLevel {
 		return
 	}
 	unnamed := !m.Second.ByEmbedder && m.Second.Model == ""

@@ -140,9 +140,9 @@ func TestAClientsVectorJoinsTheGenerationThatItsModelNames(t *testing.T) {
 	begin := modelStep(command.ModelChange_BEGIN, 8, 2)
 	begin.GetPutCollection().ModelChange.Model = "publisher/next@sha256:0123"
 	m.must(begin)
-	for _, level := range []uint32{command.GenerationsLevel, unidentifiedServesLevel} {
+	for _, level := range []uint32{command.GenerationsLevel, command.UnidentifiedServesLevel} {
 		m.one(setLevel(level))
-		unidentifiedWaits := level < unidentifiedServesLevel
+		unidentifiedWaits := level < command.UnidentifiedServesLevel
 		for model, waiting := range map[string]bool{
 			"Made:latest": false, "next": true, "another": unidentifiedWaits, "": unidentifiedWaits,
 		} {
@@ -166,8 +166,8 @@ func TestCancellingKeepsUnnamedVectorsFromBeforeAnUpgrade(t *testing.T) {
 		dimension int
 		want      []int
 	}{
-		"after the upgrade":      {unidentifiedServesLevel, 2, []int{2, 0}},
-		"with another dimension": {unidentifiedServesLevel, 3, []int{0, 0}},
+		"after the upgrade":      {command.UnidentifiedServesLevel, 2, []int{2, 0}},
+		"with another dimension": {command.UnidentifiedServesLevel, 3, []int{0, 0}},
 		"in an old log":          {command.GenerationsLevel, 2, []int{0, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -235,7 +235,7 @@ func TestGenerationsSurviveRandomWrites(t *testing.T) {
 		m.must(putQuota(0, 1<<30), putColl(&command.PutCollection{Embedder: new("old"), Dimension: new(uint32(2))}))
 		for step := range 120 {
 			if step == 60 {
-				m.one(setLevel(unidentifiedServesLevel))
+				m.one(setLevel(command.UnidentifiedServesLevel))
 			}
 			before := m.collection("c")
 			for _, mu := range drawModelWrites(r, before, int64(step+1)) {

@@ -185,7 +185,7 @@ func (c *change) wasHere(id string, owner *snippet.Owner) bool {
 
 // rollbackCheckLevel is the format level from which withoutMoveIfRemoved also applies to a command's first operation.
 // That operation's refusal may be stored under the idempotency key, so lower levels must keep it as it was.
-const rollbackCheckLevel = 7
+const rollbackCheckLevel = command.StagingLevel
 
 // withoutMoveIfRemoved removes the migration number from a refusal if the running command has deleted the document, or
 // has removed it as expired. The number would tell the slot's new shard that the document isn't here. That would be

@@ -16,7 +16,7 @@ import (
 // moved, this shard keeps a fence (an entry without an owner) with a version of the current migration.
 
 // entryMovedLevel is the format level from which a shard does what this file describes.
-const entryMovedLevel = 7
+const entryMovedLevel = command.StagingLevel
 
 // staysWithoutIDSlot reports whether a document stays in this shard while the slot of its id leaves. A document in an
 // arriving slot counts as staying: a migration ends separately for each old shard, so the arriving slot may become this

@@ -9,7 +9,8 @@ import (
 // FormatLevel is the format level of the log and the replicated state to which this release raises every cluster.
 //
 // Every state has a level. The leader raises it by a command once all members know the next one; until then,
-// everything is written as the older releases do. fsm/command/DESIGN.md says how to change a format.
+// everything is written as the older releases do. fsm/command/level_list.go lists all levels, and
+// fsm/command/DESIGN.md says how to change a format.
 const FormatLevel = 12
 
 // TitlesLevel is the format level at which texts began to be indexed together with their document's title. From this

@@ -3,7 +3,8 @@
 //
 //	command.proto   all commands and results; `make proto` generates command.pb.go from it
 //	codec.go        encoding and decoding an entry; which outcomes are applied, stored, or for the router
-//	level.go        the format level of each field, and the levels at which behaviour has changed
+//	level_list.go   all format levels in order, and what each guarantees
+//	level.go        the format level of each field
 //	known.go        finding unknown or too new fields in encoded bytes
 //	key.go          which commands may share a log entry
 //	documentkey.go  the owner and the document keys that a mutation names
