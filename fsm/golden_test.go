@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -116,6 +117,37 @@ func level6Entries() [][]*command.Command {
 	}
 }
 
+// versionFloorEntries is a small log in which a shard issues versions of an id's entry, before and from format level 12.
+func versionFloorEntries() [][]*command.Command {
+	slots := func(move uint64, leaving []byte) *command.Command {
+		all := bytes.Repeat([]byte{0xFF}, slotsBytes)
+		in := &command.SetSlots{Shard: "s0", Move: move, Slots: all, Leaving: leaving}
+		return proposed(&command.Command{Op: &command.Command_SetSlots{SetSlots: in}})
+	}
+	entry := func(id string, above uint64) *command.Command {
+		c := idEntryCommand(id, false)
+		c.GetSetIdEntries().GetIdEntries()[0].Above = above
+		return c
+	}
+	const perMove = command.VersionsPerMigration
+	firstSlot := append([]byte{1}, make([]byte, slotsBytes-1)...)
+	return [][]*command.Command{
+		{setLevel(11)},
+		{mutation(putColl(&command.PutCollection{}))},
+		{slots(1, nil)},
+		{entry("old", 0)},
+		{entry("ahead", 2*perMove)},
+		{setLevel(12)},
+		{entry("new", 0)},             // from the middle of the range
+		{entry("new", 2*perMove)},     // refused, because the shard doesn't know of migration 2
+		{entry("ahead", 2*perMove+1)}, // an entry of that migration from level 11 stays usable
+		{slots(2, firstSlot)},
+		{entry("new", 2*perMove)}, // a source counts from the beginning of the range
+		{slots(2, nil)},
+		{entry("last", 0)},
+	}
+}
+
 func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
@@ -127,6 +159,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 		"golden-v7-quota.txt":   defaultQuotaEntries(),
 
 		"golden-v10-model.txt": modelChangeEntries(),
+
+		"golden-v12-floor.txt": versionFloorEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

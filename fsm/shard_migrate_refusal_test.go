@@ -149,11 +149,12 @@ func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
 func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 	for _, prepared := range []bool{false, true} {
 		s, old, _ := twoShards(t)
-		old.one(setLevel(storage.NewestLevel))
+		old.one(setLevel(command.VersionFloorLevel - 1)) // from then on, no shard issues such a version
 		move := s.version + 1
 		early := idEntryCommand("d", false)
 		early.GetSetIdEntries().GetIdEntries()[0].Above = move * command.VersionsPerMigration
 		version := old.one(early).GetItems()[0].GetIdEntries()[0].GetVersion()
+		old.one(setLevel(storage.NewestLevel))
 		creation := ownedDoc("d", "p")
 		creation.Place = &command.Place{Slot: uint32(command.Slot("c", "d")), FencedVersion: version}
 		if prepared {

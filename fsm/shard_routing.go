@@ -595,6 +595,9 @@ func (x *execution) setIDEntry(
 	if wrongShard != nil && !c.hasLeavingEntry(id, current) {
 		return nil, wrongShard
 	}
+	if err := c.checkMigrationIsKnown(want.GetAbove(), current); err != nil {
+		return nil, err
+	}
 	r := &command.Result{Outcome: command.Outcome_DONE}
 	replaceable := current.Owner.IsZero() || current.Version <= want.GetVersion()
 	// The entry names the right owner, but that owner's shard has fenced its version and asks for a higher one.
@@ -611,11 +614,40 @@ func (x *execution) setIDEntry(
 	return r, nil
 }
 
+// checkMigrationIsKnown refuses to issue a version of a migration that this shard has not learned of yet. Another shard
+// that has learned of it may demand such a version. But this shard can't tell which half of the range is its own. It
+// would also clear the entry of one of its owners without a fence, although that owner's slot may be about to leave.
+func (c *change) checkMigrationIsKnown(above uint64, current *storage.IDEntry) error {
+	move := above / command.VersionsPerMigration
+	// An entry from a lower level may be ahead already, even in a migration that a recovery has lost. Its id must stay
+	// usable.
+	alreadyAhead := above <= current.Version
+	if c.sys.level < command.VersionFloorLevel || move <= c.sys.shard.move() || alreadyAhead {
+		return nil
+	}
+	return refuse(command.Outcome_WRONG_SHARD,
+		"shard %q doesn't know of migration %d yet", c.sys.shard.row.GetShard(), move)
+}
+
 // putIDEntry writes an id index entry with a higher version than the id has ever had.
 func (c *change) putIDEntry(id string, owner snippet.Owner, current *storage.IDEntry, above uint64) *storage.IDEntry {
-	next := &storage.IDEntry{Version: 1 + max(current.Version, above, c.sys.shard.moveFence()), Owner: owner}
+	next := &storage.IDEntry{Version: 1 + max(current.Version, above, c.versionFloor()), Owner: owner}
 	c.b.PutIDEntry(c.coll.ID, id, *next)
 	return next
+}
+
+// versionFloor returns the version that every id index entry must exceed if this shard writes it now.
+//
+// The source and the target of a migrating slot both issue versions from the range of that migration, and the target
+// doesn't learn those of an entry that the source has cleared. So the range is partitioned: a shard counts from its
+// beginning while slots are leaving, and otherwise from its middle. Below VersionFloorLevel, the router asks for that.
+func (c *change) versionFloor() uint64 {
+	s := c.sys.shard
+	partitioned := c.sys.level >= command.VersionFloorLevel && s.move() > 0 // no slot moves before the first migration
+	if !partitioned || !empty(s.row.GetLeaving()) {
+		return s.moveFence()
+	}
+	return s.moveFence() + command.VersionsPerMigration/2
 }
 
 // fenceIDEntry makes this shard refuse creations that carry an id index entry up to the given version.

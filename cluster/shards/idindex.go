@@ -27,7 +27,7 @@ import (
 // themselves are in the shards' states, and the router decides when a write needs one (propose_idindex.go).
 //
 // idIndex owns the queues of entries that wait to be written, and this node's last check. Each has its own lock. It
-// also remembers which sources it has told of a migration.
+// also remembers which shards it has told of a migration.
 type idIndex struct {
 	*localNode
 	catalog *localCatalog
@@ -205,6 +205,8 @@ func (ix *idIndex) writeIDEntry(
 			if err := ix.syncer.refreshAfterPause(ctx); err != nil {
 				return nil, err
 			}
+			// The shard may be the one that has missed a migration, and may be unable to reach the default shard.
+			ix.announce(ix.catalog.current(), shard)
 		case command.Outcome_COLLECTION_NOT_FOUND:
 			return r, nil
 		default:

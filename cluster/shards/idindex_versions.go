@@ -22,11 +22,11 @@ func isSource(c *command.Catalog, shard string) bool {
 // withVersionFloor returns an entry as it must be written in a shard, so that it gets a version that the id has never
 // had. refusedIn is the migration number with which the source of the id's slot has sent the write on, or 0.
 //
-// The source and the target of a migrating slot both issue versions from the range of that migration, and the target
-// doesn't learn those of an entry that the source has cleared. So the range is partitioned: the sources count from its
-// beginning, and all other shards from its middle.
+// The sources of a migration count from the beginning of its range of versions, and all other shards from its middle.
+// From VersionFloorLevel on, each shard does that by itself. The router asks for it while any shard may be below that
+// level. If its catalog is stale, it asks for too little, which a shard at that level makes up for.
 func withVersionFloor(c *command.Catalog, shard string, refusedIn uint64, entry *command.IDEntry) *command.IDEntry {
-	if isSource(c, shard) {
+	if c.GetLevel() >= command.VersionFloorLevel || isSource(c, shard) {
 		return entry
 	}
 	move := max(c.GetMove(), refusedIn) // the removal of a shard raises the number of a running migration
@@ -39,9 +39,9 @@ func withVersionFloor(c *command.Catalog, shard string, refusedIn uint64, entry 
 // informSource must be called before an entry is written or fenced in a shard. If the shard is a source, informSource
 // makes sure that it knows of the migration.
 //
-// Shards learn of a migration one by one. A source that didn't know yet would count on in the previous migration's
-// range, without a floor. And it would keep the fence for an owner whose slot leaves, but later send a delayed creation
-// on to the target.
+// Shards learn of a migration one by one. A source that didn't know yet would keep the fence for an owner whose slot
+// leaves, but later send a delayed creation on to the target. Below VersionFloorLevel, it would also count on in the
+// previous migration's range, without a floor.
 func (ix *idIndex) informSource(ctx context.Context, c *command.Catalog, shard string) error {
 	if !isSource(c, shard) {
 		return nil
@@ -57,7 +57,7 @@ func (ix *idIndex) informSource(ctx context.Context, c *command.Catalog, shard s
 	}
 }
 
-// announcement is a SetSlots with which this node tells a source of a migration.
+// announcement is a SetSlots with which this node tells a shard of a migration.
 type announcement struct {
 	move uint64
 	done chan struct{}

@@ -12,8 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 )
 
 // drainRace is a cluster of the shards default, b, c and e. A test moves slots, and holds single commands meanwhile.
@@ -21,6 +24,7 @@ type drainRace struct {
 	t          *testing.T
 	d, b, c, e *node
 	all        []*node
+	level      uint32 // the format level with which the shards start
 	// frozen keeps the migrators from moving anything.
 	frozen atomic.Bool
 
@@ -39,7 +43,12 @@ type hold struct {
 
 func startDrainRace(t *testing.T) *drainRace {
 	t.Helper()
-	r := &drainRace{t: t}
+	return startDrainRaceAt(t, storage.NewestLevel)
+}
+
+func startDrainRaceAt(t *testing.T, level uint32) *drainRace {
+	t.Helper()
+	r := &drainRace{t: t, level: level}
 	r.d = r.start(Default)
 	// The shards join one by one, so that they get the same slots in each run.
 	r.b = r.start("b", r.d)
@@ -55,6 +64,7 @@ func startDrainRace(t *testing.T) *drainRace {
 func (r *drainRace) start(name string, join ...*node) *node {
 	r.t.Helper()
 	n := startNodeWith(r.t, name, func(n *node) {
+		n.level = r.level
 		n.bootstrap()
 		n.intercept = r.propose
 		n.pollInterval = 20 * time.Millisecond
@@ -306,6 +316,107 @@ func TestAFenceDoesNotCoverTheEntriesOfTheSlotsTarget(t *testing.T) {
 	}
 }
 
+// The source of an id's slot issues a version below VersionFloorLevel, and the target must not repeat it, whichever
+// shards reach that level in between.
+func TestVersionsDoNotRepeatDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		upgraded   []string
+		reassigned bool
+	}{
+		"all shards but the target":             {upgraded: []string{"b", "c", "e"}},
+		"all shards but the target, reassigned": {upgraded: []string{"b", "c", "e"}, reassigned: true},
+		"only the target":                       {upgraded: []string{Default}},
+		"all shards":                            {upgraded: []string{Default, "b", "c", "e"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := startDrainRaceAt(t, command.VersionFloorLevel-1)
+			id := r.nameLeavingB(command.Slot)
+			former := r.d.ownersIn("e", 2)
+			owner := r.d.ownersIn("c", 1)[0]
+			r.c.propose(put(id, "before", former[0]))
+			r.c.propose(remove(id, false))
+			r.drainB()
+			r.awaitMigrating(r.all...)
+			r.c.propose(put(id, "stale", former[1]))
+			r.c.propose(remove(id, false))
+			write := r.delay(r.d, put(id, "late", ""), "b", carriesFencedVersion)
+			r.c.batch(remove(id, true), put(id, "clears the entry", ""))
+
+			for _, n := range r.all {
+				if slices.Contains(test.upgraded, n.name) {
+					n.raiseToNewestLevel()
+				}
+			}
+			if len(test.upgraded) == len(r.all) {
+				eventually(t, "the router knows the level", func() error {
+					if err := r.d.shards.syncer.recordLevel(t.Context()); err != nil {
+						return err
+					}
+					if level := r.c.shards.catalog.current().GetLevel(); level != storage.NewestLevel {
+						return fmt.Errorf("its catalog has level %d", level)
+					}
+					return nil
+				})
+			}
+			if test.reassigned {
+				r.c.batch(remove(id, false), put(id, "live", owner))
+			} else {
+				r.c.propose(remove(id, false))
+				r.c.propose(put(id, "live", owner))
+			}
+			write.finish(command.Outcome_UPDATED)
+			r.wantOnlyIn(r.c, id)
+		})
+	}
+}
+
+// A shard is added and drained again, so the slot of an id returns to the shard that gave it away. A node that still
+// has the catalog of the first migration takes that shard for a source.
+func TestVersionsDoNotRepeatThroughANodeThatMissedAMigration(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	joining := proto.CloneOf(r.d.shards.catalog.current())
+	joining.Shards = append(joining.Shards, &command.Shard{Name: "f", State: command.ShardState_JOINING})
+	first := rebalance(joining)
+	r.start("f", r.d)
+	awaitBalanced(t, r.all)
+	second := r.whileDraining("f")
+	var id string
+	for i, returns := 0, false; !returns; i++ {
+		if i == 100*slotCount {
+			t.Fatal("no slot returns to c")
+		}
+		id = fmt.Sprint("returning", i)
+		slot := command.Slot("c", id)
+		returns = shardOf(first, slot) == "c" && shardOf(second, slot) == "f" && targetOf(second, slot) == "c"
+	}
+	former := r.d.ownersIn("b", 2)
+	owner := r.d.ownersIn("e", 1)[0]
+	r.e.propose(put(id, "before", former[0]))
+	r.e.propose(remove(id, false))
+	r.d.propose(put("must move", "text", r.d.ownersIn("f", 1)[0]))
+	r.frozen.Store(true)
+	eventually(t, "drain f", func() error { return r.d.shards.Drain(t.Context(), "f") })
+	r.awaitMigrating(r.all...)
+	r.e.propose(put(id, "stale", former[1]))
+	r.e.propose(remove(id, false))
+
+	write := r.delay(r.d, put(id, "late", ""), "f", carriesFencedVersion)
+	r.e.batch(remove(id, true), put(id, "clears the entry", ""))
+	r.frozen.Store(false)
+	r.awaitDrained(r.d, r.b, r.c, r.e)
+	r.e.propose(remove(id, false))
+
+	stale := proto.CloneOf(first)
+	stale.Shards = r.e.shards.catalog.storedCopy().GetShards()
+	r.e.shards.catalog.swapCopy(r.e.shards.catalog.storedCopy(), stale)
+	r.e.propose(put(id, "live", owner))
+	write.finish(command.Outcome_UPDATED)
+	r.wantOnlyIn(r.e, id)
+}
+
 // The slot of an owner moves, and its source learns of that late. A creation for the owner has got an entry of this
 // migration, and is delayed while the id goes to another document. The fence of that entry must be in the slot's
 // target, where the creation ends up.
@@ -424,8 +535,63 @@ func TestASourceKnowsTheMigrationOfTheVersionsThatItIssues(t *testing.T) {
 	r.wantOnlyIn(r.b, id)
 }
 
-// The target of an id's slot becomes a source in the next migration, and gets no floor any more. While it doesn't know
-// of that migration, it must not repeat a version of the previous one.
+// As in the previous test, but no router tells the source of the migration: one has a stale catalog, and the other's
+// entry has been on its way since the previous migration.
+func TestASourceIssuesNoVersionOfAMigrationThatItsRoutersHaveMissed(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	first := r.whileDraining("e")
+	second := whileFJoins(first, "e")
+	id := r.movingName(command.Slot, first, "e", second, "b")
+	owner := r.movingName(ownerSlot, first, "b", second, "f")
+	former := r.movingName(ownerSlot, first, "c", second, "c")
+
+	r.d.propose(put("must leave e", "text", r.d.ownersIn("e", 1)[0]))
+	r.frozen.Store(true)
+	eventually(t, "drain e", func() error { return r.d.shards.Drain(t.Context(), "e") })
+	r.awaitMigrating(r.all...)
+	write := r.delay(r.c, put(id, "late", owner), "b", func(c *command.Command) bool {
+		return c.GetSetIdEntries() != nil
+	})
+	r.frozen.Store(false)
+	r.awaitDrained(r.d, r.b, r.c)
+	r.d.propose(put("must move", "text", owner))
+	r.frozen.Store(true)
+	before := r.b.shards.catalog.current()
+	var f *node
+	newSlots := r.holdNewSlots("b", func() { f = r.start("f", r.d) })
+	r.awaitMigrating(r.d, r.c)
+
+	// Shard c demands a version of the new migration. The delayed write continues from that version.
+	r.b.shards.catalog.swapCopy(r.b.shards.catalog.storedCopy(), before)
+	r.b.propose(put(id, "before", former))
+	r.d.propose(remove(id, false))
+	r.d.propose(put(id, "clears the entry", ""))
+	r.d.propose(remove(id, false))
+	creation := r.hold("b", 1, carriesEntryVersion, write.release)
+	r.d.propose(put(id, "live", ""))
+	newSlots.release()
+	r.awaitMigrating(r.b, f)
+	creation.release()
+	write.finish(command.Outcome_OWNER_CONFLICT)
+	r.wantOnlyIn(r.b, id)
+}
+
+// The owner's shard demands a version of a migration that the id's shard has missed, for example because it can't reach
+// default. The router tells it, although it gives no slots away.
+func TestACreationDoesNotWaitForAShardThatHasMissedAMigration(t *testing.T) {
+	t.Parallel()
+	r := startDrainRace(t)
+	id := r.d.idIn("c")
+	owner := r.d.ownersIn("e", 1)[0]
+	r.holdNewSlots("c", r.drainB)
+	r.awaitMigrating(r.d, r.e)
+	r.e.propose(put(id, "live", owner))
+	r.wantOnlyIn(r.e, id)
+}
+
+// The target of an id's slot becomes a source in the next migration. While it doesn't know of that migration, it must
+// not repeat a version of the previous one.
 func TestVersionsDoNotRepeatInTheNextMigration(t *testing.T) {
 	t.Parallel()
 	r := startDrainRace(t)
