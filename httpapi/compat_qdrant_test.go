@@ -237,7 +237,11 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		// These would take many times their size in memory.
 		{query, `{"with_payload":["a` + strings.Repeat(".a", 40) + `"]}`, 400, "at most 32 steps"},
 		{query, `{"with_payload":["a"` + strings.Repeat(`,"a"`, 1000) + `]}`, 400, "at most 1000 paths"},
-		{"PUT " + pointsPath, second + `{"id":6,"vector":[1,1],"payload":{` + strings.Repeat(" ", 1<<20) + `}}]}`, 400, "at most"},
+		{
+			"PUT " + pointsPath,
+			second + `{"id":6,"vector":[1,1],"payload":{` + strings.Repeat(" ", snippet.MaxRawMetadataBytes) + `}}]}`,
+			400, "at most",
+		},
 		// A wrong point keeps the others from being written.
 		{"PUT " + pointsPath, second + `{"id":"a","vector":[1,1]}]}`, 400, "point ID"},
 		{"PUT " + pointsPath, second + `{"id":"a#0","vector":[1,1]}]}`, 400, "points[1].id"},

@@ -13,6 +13,23 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// decodedBytes estimates the memory that package facts takes for metadata, which it decodes into maps. Many small
+// values take far more than a long text of the same size.
+func decodedBytes(metadata []byte) int64 {
+	const (
+		copies     = 12  // of each byte
+		valueBytes = 400 // a map with one member
+		mostFactor = 64
+	)
+	values := 0
+	for _, c := range metadata {
+		if c == '{' || c == '[' || c == ',' {
+			values++
+		}
+	}
+	return int64(min(copies*len(metadata)+values*valueBytes, mostFactor*len(metadata)))
+}
+
 // rememberFact stores a fact, and makes the facts that it replaces former versions. The response lists similar facts.
 func rememberFact(c *call) (_ *reply, err error) {
 	var in wire.RememberInput
@@ -22,8 +39,7 @@ func rememberFact(c *call) (_ *reply, err error) {
 	if _, err := c.write.Build.Metadata(in.Metadata); err != nil {
 		return nil, err
 	}
-	const mapFactor = 64 // package facts decodes metadata into maps, which can be this many times as large as the JSON
-	if err := c.account.Charge(c.ctx(), "metadata", mapFactor*int64(len(in.Metadata))); err != nil {
+	if err := c.account.Charge(c.ctx(), "metadata", decodedBytes(in.Metadata)); err != nil {
 		return nil, err
 	}
 	in.Owner, err = c.ownerOfFacts(in.Owner)

@@ -95,6 +95,37 @@ func TestABackdatedDocumentWaitsForItsTargetsLevel(t *testing.T) {
 	}
 }
 
+// A shard of the older release would refuse the document, again and again.
+func TestLargeMetadataWaitsForItsTargetsLevel(t *testing.T) {
+	t.Parallel()
+	source := startNode(t, Default)
+	for i := range 20 {
+		large := put(fmt.Sprint("d", i), "text", "")
+		large.GetPutDocument().Metadata = fmt.Appendf(nil, `{"v":%q}`, strings.Repeat("x", snippet.OldMetadataBytes))
+		source.propose(large)
+	}
+	target := startNodeWith(t, "b", func(n *node) { n.level = command.LargeMetadataLevel - 1; n.bootstrap() }, source)
+	source.awaitProblem(fmt.Sprintf("until shard b has format level %d instead", command.LargeMetadataLevel))
+	if err := source.shards.RequireLevel(t.Context(), command.LargeMetadataLevel); !errors.Is(err, command.ErrLevel) {
+		t.Errorf("with an old shard, got %v", err)
+	}
+	target.raiseToNewestLevel()
+	awaitBalanced(t, []*node{source, target})
+	if moved := target.documents(); moved == 0 || moved+source.documents() != 20 {
+		t.Errorf("%d documents have moved, and %d have stayed", moved, source.documents())
+	}
+
+	// Once the catalog has the level, a shard that is down doesn't keep large metadata from the others.
+	eventually(t, "the catalog has the level", func() error {
+		if level := source.shards.catalog.current().GetLevel(); level < command.LargeMetadataLevel {
+			return fmt.Errorf("it has %d", level)
+		}
+		return nil
+	})
+	target.stop()
+	must(t, source.shards.RequireLevel(t.Context(), command.LargeMetadataLevel))
+}
+
 // The first node that the source asks has not applied the target's level. That must not hold up the migration.
 func TestALaggingNodeDoesNotHideItsShardsLevel(t *testing.T) {
 	t.Parallel()

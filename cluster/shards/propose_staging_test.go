@@ -215,3 +215,16 @@ func TestALargePutIsTooLargeForAShardBelowItsLevel(t *testing.T) {
 		}
 	}
 }
+
+// Neither the text nor the metadata is more than half of a log entry.
+func TestAPutIsStagedForItsMetadata(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, Default)
+	m := put("d", strings.Repeat("x", snippet.MaxContentBytes-1000), "")
+	m.GetPutDocument().Title = strings.Repeat("t", snippet.MaxTitleBytes)
+	m.GetPutDocument().Metadata = []byte(`{"v":"` + strings.Repeat("x", snippet.MaxMetadataBytes-len(`{"v":""}`)) + `"}`)
+	r, err := n.proposeLarge("key", m)
+	if err != nil || len(r.GetDocument().GetMetadata()) != snippet.MaxMetadataBytes {
+		t.Errorf("got %v, %v", r.GetOutcome(), err)
+	}
+}

@@ -250,7 +250,10 @@ export function collectionPage(name, params, tools) {
 
   /** Remembers the fields that can be filtered by. @param {(Document | Hit)[]} found */
   function learn(found) {
-    for (const one of found) for (const field of Object.keys(one.metadata ?? {})) fields.add(field);
+    const mostFields = 1000; // they are only suggestions, and one document may have 100,000
+    for (const one of found) {
+      for (const field of Object.keys(one.metadata ?? {})) if (fields.size < mostFields) fields.add(field);
+    }
   }
 
   /** @param {string} field @param {string} value */

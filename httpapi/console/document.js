@@ -30,6 +30,9 @@ const perPage = 100;
 const changedNow = "Somebody changed the document just now. Look at it again before you delete.";
 /** How many times a document is read again if it keeps changing while it loads. */
 const maxReads = 5;
+/** The page lists so many fields of the metadata, and so many characters of each. A browser is slow to lay out more. */
+const mostFields = 100;
+const mostFieldChars = 2000;
 
 /**
  * @param {string} collection
@@ -66,6 +69,8 @@ export function documentPage(collection, id, params, tools) {
   let busy = false;
   /** Whether the user wants to see the texts as they are stored, and not as rendered Markdown. */
   let source = false;
+  /** Whether the user wants to see all of the metadata, although it is too large for the list. */
+  let wholeMetadata = false;
   /** Whether the page is still shown. */
   let open = true;
   /** @type {Edit | undefined} */
@@ -482,11 +487,38 @@ export function documentPage(collection, id, params, tools) {
           h("time", { datetime: now.created_at, title: moment(now.created_at) }, ago(now.created_at)),
         ),
         now.expires_at && fact("Expires", moment(now.expires_at)),
-        Object.entries(now.metadata ?? {}).map(([name, value]) =>
-          !reservedFields.includes(name) && fact(name, typeof value === "string" ? value : JSON.stringify(value)),
-        ),
+        metadataFacts(now),
       ),
     );
+
+  /** @param {Document} now */
+  function metadataFacts(now) {
+    const all = Object.entries(now.metadata ?? {}).filter(([name]) => !reservedFields.includes(name));
+    const listed = all
+      .slice(0, mostFields)
+      .map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
+    const isCut = all.length > mostFields || listed.flat().some((text) => text.length > mostFieldChars);
+    const toggle = () => {
+      wholeMetadata = !wholeMetadata;
+      redraw();
+    };
+    return [
+      ...listed.map(([name, text]) => fact(excerpt(name, mostFieldChars), excerpt(text, mostFieldChars))),
+      isCut &&
+        h(
+          "div.whole",
+          null,
+          h("dt", null, "The metadata is shortened here"),
+          h(
+            "dd",
+            null,
+            h("button", { type: "button", onclick: toggle }, wholeMetadata ? "Hide all metadata" : "Show all metadata"),
+            wholeMetadata &&
+              h("textarea.code", { "aria-label": "All metadata", value: print(now.metadata), readonly: true, rows: 24 }),
+          ),
+        ),
+    ];
+  }
 
   /** @param {Document} now */
   function replacedBy(now) {
@@ -668,7 +700,7 @@ const revisionOf = (response) => Number(/\d+/.exec(response.headers.get("ETag") 
 const print = (metadata) => JSON.stringify(metadata ?? {}, null, 2);
 
 /** @param {string} text */
-const excerpt = (text) => (text.length > 200 ? `${text.slice(0, 200)} …` : text);
+const excerpt = (text, most = 200) => (text.length > most ? `${text.slice(0, most)} …` : text);
 
 /**
  * The merge patch (RFC 7396) that makes one object of another.

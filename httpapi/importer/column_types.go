@@ -124,7 +124,7 @@ func (c *columnType) observeJSON(cell string) typeSet {
 }
 
 func (c *columnType) observeArray(cell string) typeSet {
-	if c.possible&typeArray == 0 || len(cell) > snippet.OldMetadataBytes {
+	if c.possible&typeArray == 0 || len(cell) > guessedMetadataBytes {
 		return 0
 	}
 	fits := anyArray
@@ -261,12 +261,16 @@ func (in *input) typedValue(l *layout, i int, cell string) (_ value, ok bool) {
 		return value{text: cell, json: strconv.AppendBool(nil, cell == "t"), written: cell}, true
 	}
 	raw := jsontext.Value(cell)
+	isMetadata := types&typeJSON != 0 && strings.Contains(l.names[i], "meta")
 	// Only {} is both valid JSON and a PostgreSQL array. In a column named like "metadata", it is an empty object.
-	isEmptyObject := types&typeJSON != 0 && strings.Contains(l.names[i], "meta")
-	if types&typeArray != 0 && !isEmptyObject {
+	if types&typeArray != 0 && !isMetadata {
 		raw = arrayAsJSON(cell, types)
 	}
-	if types == 0 || !fitsMetadata(raw) {
+	most := guessedMetadataBytes // larger JSON stays text, unless its column says that it is metadata
+	if isMetadata {
+		most = snippet.MaxMetadataBytes
+	}
+	if types == 0 || !fitsMetadata(raw, most) {
 		*c = before
 		in.Note(fmt.Sprintf("a value of the column %.60q stays text: it lacks the type of the others, "+
 			"or is beyond the limits of metadata", l.names[i]))
@@ -277,9 +281,9 @@ func (in *input) typedValue(l *layout, i int, cell string) (_ value, ok bool) {
 	return v, true
 }
 
-func fitsMetadata(raw jsontext.Value) bool {
-	_, err := snippet.CanonicalMetadata("", fmt.Appendf(nil, `{"v":%s}`, raw))
-	return err == nil
+func fitsMetadata(raw jsontext.Value, maxBytes int) bool {
+	metadata, err := snippet.CanonicalMetadata("", fmt.Appendf(nil, `{"v":%s}`, raw))
+	return err == nil && len(metadata) <= maxBytes
 }
 
 func arrayAsJSON(cell string, types typeSet) jsontext.Value {

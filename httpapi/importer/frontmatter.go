@@ -11,7 +11,6 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // matter is the front matter of a Markdown file.
@@ -55,8 +54,8 @@ func (m *matter) fields() (fields, error) {
 	for line := range strings.Lines(m.text) { // "- - - a" in YAML, and "a.a.a = 1" in TOML
 		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-limit.MaxDepth, 0)
 	}
-	// Front matter above 32 KiB, half of what metadata may have, stays in the text.
-	if len(m.text) > snippet.OldMetadataBytes/2 || nesting > maxMatterBrackets {
+	// Front matter above 32 KiB stays in the text.
+	if len(m.text) > guessedMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
 	}
 	var values any
@@ -72,7 +71,7 @@ func (m *matter) fields() (fields, error) {
 		if len(file.Docs) != 1 {
 			return nil, errors.New("the front matter is not one YAML document")
 		}
-		c := yamlConverter{anchors: map[string]ast.Node{}, left: snippet.OldMetadataBytes}
+		c := yamlConverter{anchors: map[string]ast.Node{}, left: guessedMetadataBytes}
 		values = c.value(file.Docs[0].Body, "", 0)
 		if c.left < 0 {
 			return nil, errLargeMatter

@@ -36,6 +36,10 @@ func (in *input) restoreKeys(rec *record, metadata map[string]any) {
 			members[name] = v
 		}
 	}
+	most := guessedMetadataBytes
+	if len(members) > 0 && encodedBytes(metadata) > most { // it is large anyway
+		most = snippet.MaxMetadataBytes
+	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		v := members[name]
 		_, isStored := metadata[name]
@@ -50,16 +54,21 @@ func (in *input) restoreKeys(rec *record, metadata map[string]any) {
 		if v.json != nil {
 			metadata[v.key] = v.json
 		}
-		raw, _ := json.Marshal(metadata) // fill reports the error, if there is one
+		tooLarge := encodedBytes(metadata) > most
 		switch {
-		case len(raw) > snippet.OldMetadataBytes && isStored:
+		case tooLarge && isStored:
 			delete(metadata, v.key)
 			in.Note(fmt.Sprintf("the metadata key %.60q is stored as %.60q, because both don't fit", v.key, name))
-		case len(raw) > snippet.OldMetadataBytes:
+		case tooLarge:
 			delete(metadata, v.key)
 			in.Note(fmt.Sprintf("the metadata key %.60q is stored only as the id, title or text, for its size", v.key))
 		case isStored:
 			in.Note(fmt.Sprintf("the metadata key %.60q is stored under that name, and also as %.60q", v.key, name))
 		}
 	}
+}
+
+func encodedBytes(metadata map[string]any) int {
+	raw, _ := json.Marshal(metadata) // fill reports the error, if there is one
+	return len(raw)
 }

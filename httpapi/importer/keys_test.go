@@ -30,3 +30,23 @@ func TestKeysOfTheMetadataKeepTheirNames(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeMetadataIsImportedLikeSmall(t *testing.T) {
+	long := strings.Repeat("x", 2*guessedMetadataBytes)
+	for _, c := range []struct{ name, file, content, want string }{
+		{
+			"a title", "f.json", `{"ids":["a"],"documents":["x"],"metadatas":[{"title":"T","log":"` + long + `"}]}`,
+			`{"log":"…","title":"T"}`,
+		},
+		{"a column", "f.csv", "id,content,metadata\n1,x,\"{\"\"log\"\":\"\"" + long + "\"\"}\"\n", `{"log":"…"}`},
+		{"another column", "f.csv", "id,content,v\n1,x,\"[\"\"" + long + "\"\"]\"\n", `{"v":"[\"…\"]"}`},
+	} {
+		source, err := Open(filepath.Join(writeFiles(t, t.TempDir(), c.file, c.content), c.file), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.ReplaceAll(describe(source), long, "…"); !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %.200s, want %s; the notes are %s", c.name, got, c.want, source.Notes)
+		}
+	}
+}

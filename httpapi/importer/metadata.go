@@ -5,7 +5,12 @@ import (
 	"encoding/json"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
+
+// guessedMetadataBytes bounds what the importer puts into metadata by its own choice. Metadata may be larger, but every
+// hit and every listing carries it, and a cluster that is being upgraded takes no more.
+const guessedMetadataBytes = snippet.OldMetadataBytes
 
 // SetMetadata sets a field of a document's metadata to a value that JSON can hold. Metadata that isn't an object is
 // left unchanged, so that the node refuses it.

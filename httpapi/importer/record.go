@@ -564,7 +564,7 @@ func (in *input) guessText(rec *record) (names []string) {
 		names = append(names, name)
 		in.Note(fmt.Sprintf(
 			"the field %.60q is taken as text, because none has a usual name; --text names others", name))
-		if len(v.json) > snippet.OldMetadataBytes/2 {
+		if len(v.json) > guessedMetadataBytes/2 {
 			in.LeaveOut("fields that are too large for metadata, except for their texts", 1)
 			delete(rec.fields, name)
 		} else if len(v.text) > shortText {

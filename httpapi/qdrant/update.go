@@ -84,7 +84,7 @@ func (r *Request) changePayloads(
 					return edit{}, err
 				}
 			}
-			e := rd.patchEdit(p, patch, payloadBytes)
+			e := rd.patchEdit(p, patch, min(payloadBytes, snippet.MaxMetadataBytes))
 			e.blind = true
 			return e, nil
 		},

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json"
@@ -253,22 +254,49 @@ func (p *pointInput) document() *wire.DocumentInput {
 // checkPayload returns a payload as metadata.
 func checkPayload(field string, payload []byte) ([]byte, error) {
 	metadata, err := write.CanonicalMetadata(field, payload)
+	if err != nil {
+		return nil, err
+	}
 	// To snipdb's filters the key "a.b" hides the b in a, so a pushed-down filter would lose the point.
+	var dotted []string // sorted, because the metadata is canonical
 	members(metadata, func(name string, _ jsontext.Value) bool {
-		if strings.Contains(name, ".") && hasNested(metadata, strings.Split(name, ".")) {
-			err = apierr.Field(field, "has both the key %.100q and nested keys with that path; rename one", name)
+		if strings.Contains(name, ".") {
+			dotted = append(dotted, name)
 		}
-		return err == nil
+		return true
 	})
-	return metadata, err
+	if name := findNested(metadata, dotted, 0); name != "" {
+		return nil, apierr.Field(field, "has both the key %.100q and nested keys with that path; rename one", name)
+	}
+	return metadata, nil
 }
 
-// hasNested reports whether names lead to a value, through objects and arrays.
-func hasNested(v jsontext.Value, names []string) bool {
-	if len(v) == 0 || len(names) == 0 {
-		return len(v) > 0
+// findNested returns one of the sorted, dotted paths that leads to a value through objects and arrays, or "". Their
+// first done bytes have led to v. It looks for all paths in one walk, because a payload may have 100,000 of them.
+func findNested(v jsontext.Value, paths []string, done int) (found string) {
+	if len(paths) == 0 {
+		return ""
 	}
-	return path{}.anyElement(v, func(object jsontext.Value) bool { return hasNested(member(object, names[0]), names[1:]) })
+	search := func(rest string) (int, bool) {
+		return slices.BinarySearchFunc(paths, rest, func(p, rest string) int { return strings.Compare(p[done:], rest) })
+	}
+	path{}.anyElement(v, func(object jsontext.Value) bool {
+		members(object, func(name string, value jsontext.Value) bool {
+			if strings.Contains(name, ".") { // no step of a path has a dot
+				return true
+			}
+			if i, ends := search(name); ends {
+				found = paths[i]
+				return false
+			}
+			from, _ := search(name + ".")
+			to, _ := search(name + "/") // the byte after the dot
+			found = findNested(value, paths[from:to], done+len(name+"."))
+			return found == ""
+		})
+		return found != ""
+	})
+	return found
 }
 
 // textIn returns the text in a payload, so that snipdb's own search finds the point.

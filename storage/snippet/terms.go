@@ -27,7 +27,7 @@ const (
 	// maxTermBytes is the length of the longest text, in JSON, that a term contains. It covers ids, URLs and paths.
 	maxTermBytes = 256
 	// maxTermField is the length of the longest path of a field that has terms. Each nested field repeats the path of
-	// its parent, so without a limit 64 KiB of metadata could have paths of 100 MiB.
+	// its parent, so without a limit 1 MiB of metadata could have paths of 30 GiB.
 	maxTermField = 256
 )
 

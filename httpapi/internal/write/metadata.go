@@ -34,7 +34,7 @@ func CanonicalPointIndexes(field string, raw []byte) ([]byte, error) {
 	return nil, apierr.Field(field, "may have at most %d bytes", snippet.MaxPointIndexesBytes)
 }
 
-// CheckMetadataLevel refuses canonical metadata above snippet.OldMetadataBytes until all shards can store it. The
+// CheckMetadataLevel refuses metadata above snippet.OldMetadataBytes until all shards can store it. The
 // refusal is about the field, because clients would retry command.ErrLevel until their deadline, and an upgrade may
 // take days.
 func (o *Operation) CheckMetadataLevel(ctx context.Context, field string, metadata []byte) error {

@@ -42,6 +42,9 @@ func (u *upload) store(ctx context.Context) error {
 	if err := u.checkLevel(); err != nil {
 		return err
 	}
+	if err := u.skipLargeMetadata(ctx); err != nil {
+		return err
+	}
 	u.o.Begun = true
 	err := u.storeItems(ctx)
 	if err == nil && u.file.Sync {
@@ -152,6 +155,22 @@ func (u *upload) checkLevel() error {
 	for i := range u.items {
 		if item := &u.items[i]; item.Problem == "" && item.Document.Bytes > command.MaxEntryBytes {
 			return errNeedsStaging
+		}
+	}
+	return nil
+}
+
+// skipLargeMetadata gives a problem to the items whose metadata the cluster can't store yet. The parser of a release
+// below command.LargeMetadataLevel does the same, so the other documents make the same steps on every node.
+func (u *upload) skipLargeMetadata(ctx context.Context) error {
+	for i := range u.items {
+		item := &u.items[i]
+		err := u.o.CheckMetadataLevel(ctx, "the metadata", item.Document.First.Metadata)
+		if refusal, refused := errors.AsType[*apierr.Error](err); refused {
+			item.Document = importer.Document{First: wire.DocumentInput{ID: item.Document.First.ID}}
+			item.Problem = refusal.Detail
+		} else if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -237,3 +237,40 @@ func TestAnIndexThatDidNotFitIsTriedAgainOnlyIfItMayFit(t *testing.T) {
 	})
 	check("after most documents were deleted", 2, true)
 }
+
+// The densest metadata of the largest size gives the right matches, and an index that doesn't fit is given up.
+func TestTheLargestMetadata(t *testing.T) {
+	filled := func(start, item, end string) []byte {
+		metadata := []byte(start)
+		for i := 100_000; len(metadata) < snippet.MaxMetadataBytes-len(item+end)-len("100000"); i++ {
+			metadata = fmt.Appendf(metadata, item, i)
+		}
+		return append(metadata, end...)
+	}
+	for _, test := range []struct {
+		metadata       []byte
+		matches, fails string
+	}{
+		{filled(`{`, `"%d":1,`, `"z":2}`), `{"190000":1,"z":2}`, `{"190000":2}`},
+		{filled(`{"v":[`, `%d,`, `7]}`), `{"v":{"$contains":7}}`, `{"v":{"$contains":8}}`},
+		{filled(`{"v":`, `%d`, `}`), `{"v":{"$gt":1}}`, `{"v":{"$lt":1}}`},
+	} {
+		db := newDatabase(t, math.MaxInt64)
+		fill(db, 1, 3)
+		db.loaded(1)
+		db.commit(func() { db.put(1, snippet.Document{ID: "large", Metadata: test.metadata}, 0, 1) })
+		for filter, want := range map[string]int{test.matches: 1, test.fails: 0} {
+			m, err := db.loaded(1).Select(t.Context(), &snippet.Selector{Filter: parseFilter(t, filter)})
+			must(t, err)
+			if m.Len() != want {
+				t.Errorf("%s matches %d documents, want %d", filter, m.Len(), want)
+			}
+		}
+		used := db.Stats().Bytes
+		t.Logf("%.20s takes %d bytes", test.metadata, used)
+		db.SetLimit(int64(used) - 1)
+		if db.Stats().Bytes != 0 {
+			t.Errorf("%.20s: the index stays above its limit", test.metadata)
+		}
+	}
+}

@@ -99,7 +99,8 @@ func (o origin) of(item *importer.Item) origin {
 	return o
 }
 
-// hasRoomForLines is false for large metadata, which the lines could take over its limit.
+// hasRoomForLines is false for large metadata, which the lines could take over the limit of a cluster that is being
+// upgraded.
 func hasRoomForLines(doc *wire.DocumentInput) bool {
 	return len(doc.Metadata) <= snippet.OldMetadataBytes/2
 }

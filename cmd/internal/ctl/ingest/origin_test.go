@@ -20,7 +20,7 @@ func TestLinesAreRecordedOnlyIfThereIsRoom(t *testing.T) {
 		"a few":          {[]int{1, 14, 30}, 100, "1,14,30"},
 		"none":           {nil, 100, ""},
 		"too many":       {append(many, 12346), 100, ""},
-		"large metadata": {many, snippet.MaxMetadataBytes - 1000, ""},
+		"large metadata": {many, snippet.OldMetadataBytes - 1000, ""},
 	} {
 		item := importer.Item{Lines: c.lines}
 		importer.SetMetadata(&item.Doc, "note", strings.Repeat("x", c.metadataBytes))

@@ -6,7 +6,7 @@ import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 /** @typedef {{ warnOnce(warning: string): void }} Warner */
 /** @typedef {{ owner?: Owner, forceOwner?: boolean, transport: Warner }} Target the collection that is written to */
 
-// Every cluster takes a write of up to 2 MiB as stored. This leaves room for the metadata.
+// Every cluster takes a write of up to 2 MiB as stored. This leaves room for usual metadata.
 export const maxWriteBytes = 1_900_000;
 // The size limit for the snippets in one part of an oversized document, in bytes of JSON. It is half of nginx's default
 // limit of 1 MiB, to leave room for the title and the metadata in the first part.

@@ -251,6 +251,25 @@ await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
 await page.waitForURL(/#\/notes$/);
 assert.equal((await fetch(`${url}/v1/collections/notes/docs/raft.md`)).status, 404);
 
+// Large metadata is shortened, and can still be read and edited whole.
+const large = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`k${i}`, i]));
+large.a = `${"a line of a log ".repeat(55_000)}the end`;
+await api("PUT", "notes/docs/large", { title: "A tool's result", content: "It is long.", metadata: large });
+await go(page, "#/notes", "notes");
+await page.getByRole("link", { name: "A tool's result" }).waitFor();
+assert.ok((await page.locator("#fields option").count()) <= 1001);
+await go(page, "#/notes/large", "A tool's result");
+assert.ok((await page.locator("dl.facts").textContent()).length < 5000);
+await page.getByRole("button", { name: "Show all metadata" }).click();
+assert.deepEqual(JSON.parse(await page.getByLabel("All metadata").inputValue()), large);
+await page.getByRole("button", { name: "Hide all metadata" }).click();
+await page.getByRole("button", { name: "Edit title and metadata" }).click();
+await page.getByLabel("Title", { exact: true }).fill("A long result");
+await page.getByRole("button", { name: "Save" }).click();
+await page.getByRole("heading", { name: "A long result" }).waitFor();
+assert.deepEqual((await api("GET", "notes/docs/large")).metadata, large);
+await api("DELETE", "notes/docs/large");
+
 // Search as you type, corrections and relevance.
 await api("PUT", "notes/docs/winch", { content: "The winch needs oil." });
 await go(page, "#/notes", "notes");

@@ -14,7 +14,7 @@ from langchain_core.messages import BaseMessage, message_to_dict, messages_from_
 from ._collections import blocking
 
 PART = 250_000  # characters of a text, which has at most 1 MiB
-# The metadata of a document has at most 64 KiB and 16 levels. These leave room for what surrounds a message's fields.
+# Every cluster takes metadata of 64 KiB and 16 levels. These leave room for what surrounds a message's fields.
 MAX_FIELDS_BYTES = 50_000
 MAX_FIELDS_DEPTH = 12
 
