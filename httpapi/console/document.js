@@ -514,7 +514,12 @@ export function documentPage(collection, id, params, tools) {
             null,
             h("button", { type: "button", onclick: toggle }, wholeMetadata ? "Hide all metadata" : "Show all metadata"),
             wholeMetadata &&
-              h("textarea.code", { "aria-label": "All metadata", value: print(now.metadata), readonly: true, rows: 24 }),
+              h("textarea.code", {
+                "aria-label": "All metadata",
+                value: print(now.metadata),
+                readonly: true,
+                rows: 24,
+              }),
           ),
         ),
     ];

@@ -5,10 +5,11 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestHugeMetadataIsRefusedUnparsed(t *testing.T) {
-	in := &wire.DocumentInput{Metadata: []byte(`{"a":[` + strings.Repeat("0,", 1<<20) + `0]}`)}
+	in := &wire.DocumentInput{Metadata: []byte(`{"a":[` + strings.Repeat("0,", snippet.MaxRawMetadataBytes/2) + `0]}`)}
 	allocations := testing.AllocsPerRun(1, func() {
 		if _, err := new(Builder).PutDocument("d", in); err == nil || !strings.Contains(err.Error(), "at most") {
 			t.Errorf("the error is %v", err)

@@ -58,3 +58,17 @@ func TestWeakPassagesDoNotCrowdOutAWeakNote(t *testing.T) {
 	a.must("search", toolInput{"query": "crane colour varnish supplier"},
 		"all matches are weak", `"id":"note"`, "further weak matches were left out")
 }
+
+func TestLargeMetadataDoesNotFillAModelsContext(t *testing.T) {
+	m := newMemoryTest(t)
+	a := m.agent()
+	for _, size := range []int{60_000, 1_000_000} {
+		metadata := toolInput{"log": strings.Repeat("x", size), "tool": "grep"}
+		a.stores(toolInput{"id": "result", "text": "The log of the crane.", "metadata": metadata})
+		response := a.must("search", toolInput{"query": "crane"}, `"tool":"grep"`)
+		isLarge := size > 64<<10
+		if strings.Contains(response, `"metadata_shortened":true`) != isLarge || (len(response) < size) != isLarge {
+			t.Errorf("%d bytes: the response has %d: %.200s", size, len(response), response)
+		}
+	}
+}

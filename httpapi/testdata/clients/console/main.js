@@ -255,7 +255,7 @@ assert.equal((await fetch(`${url}/v1/collections/notes/docs/raft.md`)).status, 4
 const large = Object.fromEntries(Array.from({ length: 5000 }, (_, i) => [`k${i}`, i]));
 large.a = `${"a line of a log ".repeat(55_000)}the end`;
 await api("PUT", "notes/docs/large", { title: "A tool's result", content: "It is long.", metadata: large });
-await go(page, "#/notes", "notes");
+await page.reload();
 await page.getByRole("link", { name: "A tool's result" }).waitFor();
 assert.ok((await page.locator("#fields option").count()) <= 1001);
 await go(page, "#/notes/large", "A tool's result");
