@@ -212,8 +212,8 @@ func startUpgrade(t *testing.T, old, next string, sharded bool) *rollingUpgrade 
 	return u
 }
 
-// run upgrades node by node. While the releases are mixed, a single shard takes a node back, and several shards move
-// slots. In the end, the log of each node must contain newRow.
+// run upgrades node by node. While the releases are mixed, a node goes back, and several shards move slots. In the end,
+// the log of each node must contain newRow.
 func (u *rollingUpgrade) run(newRow string) {
 	t := u.t
 	_, levelBefore := versionOf(t, u.old)
@@ -222,13 +222,18 @@ func (u *rollingUpgrade) run(newRow string) {
 
 	u.replace(n1, u.next)
 	u.replace(n2, u.next)
-	if u.b1 == nil {
-		u.replace(n1, u.old)
-		u.replace(n1, u.next)
-	} else {
+	if u.b1 != nil {
 		u.replace(u.b1, u.next)
 		u.useMixedShards(n3)
 	}
+	if levelBefore < command.LargeMetadataLevel {
+		// The shard of b1 has the new level by now, and must refuse all the same.
+		for _, n := range slices.Concat(u.nodes[:1], u.nodes[3:]) {
+			wantText(t, putLargeMetadata(t, n, http.StatusUnprocessableEntity), "finish the upgrade first")
+		}
+	}
+	u.replace(n1, u.old)
+	u.replace(n1, u.next)
 	for _, n := range []*proctest.Node{n1, n2, n3} {
 		if err := hasLevel(n, levelBefore); err != nil {
 			t.Fatalf("%s still runs the old release, but %v", n3.ID, err)
@@ -251,6 +256,9 @@ func (u *rollingUpgrade) run(newRow string) {
 		t.Error(v)
 	}
 	putLargeDocument(t, n3, http.StatusOK)
+	for _, n := range u.nodes {
+		putLargeMetadata(t, n, http.StatusCreated)
+	}
 	wantOwnerFeaturesWork(t, u.nodes...)
 	(&feedMirror{collection: "/v1/collections/" + workload.Registers}).catchUp(t, n2)
 	var report wire.Consistency
@@ -407,18 +415,31 @@ func hasLevel(n *proctest.Node, level uint32) error {
 	return nil
 }
 
-// putLargeDocument writes a document that is larger than a log entry, and is therefore staged in chunks. Under load,
-// such a write may be shed or meet an election, so it is retried with an idempotency key.
+// putLargeDocument writes a document that is larger than a log entry, and is therefore staged in chunks.
 func putLargeDocument(t *testing.T, n *proctest.Node, wantStatus int) {
 	t.Helper()
 	var doc wire.DocumentInput
 	for range 160 {
 		doc.Snippets = append(doc.Snippets, wire.SnippetInput{Content: strings.Repeat("word ", 3200)})
 	}
+	putUnderLoad(t, n, "/v1/collections/large/docs/book", doc, wantStatus)
+}
+
+// putLargeMetadata writes a document of the node's own whose metadata needs command.LargeMetadataLevel. It returns the
+// response's body.
+func putLargeMetadata(t *testing.T, n *proctest.Node, wantStatus int) string {
+	t.Helper()
+	doc := map[string]any{"content": "a tool's result", "metadata": map[string]any{"v": strings.Repeat("x", 100_000)}}
+	return putUnderLoad(t, n, "/v1/collections/large/docs/result-"+n.ID, doc, wantStatus)
+}
+
+// putUnderLoad writes a document, and returns the response's body. Under load, a large write may be shed or meet an
+// election, so it is retried with an idempotency key.
+func putUnderLoad(t *testing.T, n *proctest.Node, path string, doc any, wantStatus int) (body string) {
+	t.Helper()
 	key := rand.Text()
-	proctest.Eventually(t, n.ID+" stores a large document", func() error {
-		answer, err := n.Do(t.Context(), http.MethodPut, "/v1/collections/large/docs/book", doc,
-			wire.HeaderIdempotencyKey, key)
+	proctest.Eventually(t, n.ID+" answers a put of "+path, func() error {
+		answer, err := n.Do(t.Context(), http.MethodPut, path, doc, wire.HeaderIdempotencyKey, key)
 		if err != nil {
 			return err
 		}
@@ -426,8 +447,10 @@ func putLargeDocument(t *testing.T, n *proctest.Node, wantStatus int) {
 			return fmt.Errorf("status %d: %s", answer.Status, answer.Body)
 		}
 		if answer.Status != wantStatus {
-			t.Fatalf("a large put at %s: status %d, want %d: %.500s", n.ID, answer.Status, wantStatus, answer.Body)
+			t.Fatalf("a put of %s at %s: status %d, want %d: %.500s", path, n.ID, answer.Status, wantStatus, answer.Body)
 		}
+		body = string(answer.Body)
 		return nil
 	})
+	return body
 }
