@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -148,6 +149,29 @@ func versionFloorEntries() [][]*command.Command {
 	}
 }
 
+// largeMetadataEntries is a small log with metadata around its limits, before and from format level 12.
+func largeMetadataEntries() [][]*command.Command {
+	put := func(size int) *command.Command {
+		m := putDoc("d")
+		m.GetPutDocument().Metadata = []byte(objectOfSize("a", size))
+		return mutation(m)
+	}
+	grow := func(key string) *command.Command { return keyed(key, "r", mutation(patchDoc("d", "", `{"b":1}`))) }
+	return [][]*command.Command{
+		{setLevel(11)},
+		{put(64 << 10)},
+		{put(64<<10 + 1)},
+		{grow("k1")},
+		{setLevel(12)},
+		{grow("k1")}, // a stored refusal is replayed
+		{grow("k2")},
+		{keyed("k3", "r", put(1<<20))},
+		{keyed("k4", "r", put(1<<20+1))},
+		{grow("k5")},
+		{keyed("k3", "r", put(1<<20))},
+	}
+}
+
 func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
@@ -160,11 +184,17 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 
 		"golden-v10-model.txt": modelChangeEntries(),
 
-		"golden-v12-floor.txt": versionFloorEntries(),
+		"golden-v12-floor.txt":    versionFloorEntries(),
+		"golden-v12-metadata.txt": largeMetadataEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}
 }
+
+// padding matches the filling of objectOfSize, of which a golden file has only the length.
+var padding = regexp.MustCompile(`x{100,}`)
+
+func countPadding(run string) string { return fmt.Sprintf("<%d times x>", len(run)) }
 
 func checkGolden(t *testing.T, name string, log [][]*command.Command) {
 	m := newMachine(t)
@@ -172,7 +202,7 @@ func checkGolden(t *testing.T, name string, log [][]*command.Command) {
 	var b strings.Builder
 	for _, commands := range log {
 		for _, r := range m.apply(commands...) {
-			fmt.Fprintln(&b, show(r))
+			fmt.Fprintln(&b, padding.ReplaceAllStringFunc(show(r), countPadding))
 		}
 	}
 	fmt.Fprintln(&b, "--- rows of package fsm")
