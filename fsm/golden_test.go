@@ -118,7 +118,7 @@ func level6Entries() [][]*command.Command {
 	}
 }
 
-// versionFloorEntries is a small log in which a shard issues versions of an id's entry, before and from format level 12.
+// versionFloorEntries is a small log in which a shard issues versions of ids, before and from format level 12.
 func versionFloorEntries() [][]*command.Command {
 	slots := func(move uint64, leaving []byte) *command.Command {
 		all := bytes.Repeat([]byte{0xFF}, slotsBytes)

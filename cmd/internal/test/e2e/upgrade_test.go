@@ -447,7 +447,7 @@ func putUnderLoad(t *testing.T, n *proctest.Node, path string, doc any, wantStat
 			return fmt.Errorf("status %d: %s", answer.Status, answer.Body)
 		}
 		if answer.Status != wantStatus {
-			t.Fatalf("a put of %s at %s: status %d, want %d: %.500s", path, n.ID, answer.Status, wantStatus, answer.Body)
+			t.Fatalf("put %s at %s: status %d, want %d: %.500s", path, n.ID, answer.Status, wantStatus, answer.Body)
 		}
 		body = string(answer.Body)
 		return nil
