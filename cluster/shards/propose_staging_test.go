@@ -227,4 +227,7 @@ func TestAPutIsStagedForItsMetadata(t *testing.T) {
 	if err != nil || len(r.GetDocument().GetMetadata()) != snippet.MaxMetadataBytes {
 		t.Errorf("got %v, %v", r.GetOutcome(), err)
 	}
+	if chunks := loggedChunks(n); chunks != 1 {
+		t.Errorf("%d chunks are logged, want 1", chunks)
+	}
 }
