@@ -495,7 +495,7 @@ func (e *estimate) deleteSnippet(in *command.DeleteSnippet) {
 }
 
 func (e *estimate) setVectors(in *command.SetVectors) {
-	seen := map[string]bool{}
+	seen := newEmbeddedDocuments()
 	for _, v := range in.GetVectors() {
 		e.changeVector(seen, v.GetNumber())
 		e.valueBytes += len(v.GetVector())
@@ -510,25 +510,28 @@ func (e *estimate) dropVectors(in *command.DropVectors) {
 	if in.GetRetired() {
 		below = e.coll.Retired.Below
 	}
-	seen := map[string]bool{}
+	seen := newEmbeddedDocuments()
 	for n := range min(below, MaxDropVectors) {
 		e.changeVector(seen, below-1-n)
 	}
 }
 
 // changeVector counts a change of the vector with a snippet number. Its document is written once, and added to seen.
-func (e *estimate) changeVector(seen map[string]bool, number uint64) {
+func (e *estimate) changeVector(seen *embeddedDocuments, number uint64) {
 	e.mandatory = true
 	e.rows += snippetRows
-	if e.coll == nil {
+	if e.coll == nil || seen.isFull() {
 		return
 	}
 	id, _, err := e.view.Text(e.coll.ID, number)
-	if !e.ok(err) || id == "" || seen[id] {
+	if !e.ok(err) || id == "" || seen.byID[id] != nil {
 		return
 	}
-	seen[id] = true
+	seen.byID[id] = &embeddedDocument{}
 	d, _ := e.lookUp(id)
+	if d.metadataBytes > snippet.OldMetadataBytes {
+		seen.largeBytes += d.metadataBytes
+	}
 	e.store(d)
 }
 

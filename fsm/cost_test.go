@@ -72,13 +72,41 @@ func manySnippets(m *machine) int {
 }
 
 func longMetadata(m *machine) int {
-	metadata := fmt.Appendf(nil, `{"a":%q}`, strings.Repeat("x", snippet.MaxMetadataBytes-100))
+	metadata := fmt.Appendf(nil, `{"a":%q}`, strings.Repeat("x", snippet.OldMetadataBytes-100))
 	m.one(batchOf(forDocuments(100, func(id string) *command.Mutation {
 		put := ownedDoc(id, "a", text("x"))
 		put.GetPutDocument().Metadata = metadata
 		return put
 	})...))
 	return 100
+}
+
+// largestText and largestList are metadata of the largest size, less the room for a short patch. The list has as many
+// distinct values as fit.
+func largestText() []byte {
+	return fmt.Appendf(nil, `{"a":%q}`, strings.Repeat("x", snippet.MaxMetadataBytes-100))
+}
+
+func largestList() []byte {
+	list := []byte(`{"a":[0`)
+	for i := 1; len(list) < snippet.MaxMetadataBytes-100; i++ {
+		list = fmt.Append(list, ",", i)
+	}
+	return append(list, "]}"...)
+}
+
+func withMetadata(put *command.Mutation, metadata []byte) *command.Mutation {
+	put.GetPutDocument().Metadata = metadata
+	return put
+}
+
+func largestMetadata(m *machine) int {
+	const documents = 12
+	metadata := largestText()
+	m.must(forDocuments(documents, func(id string) *command.Mutation {
+		return withMetadata(ownedDoc(id, "a", text("x")), metadata)
+	})...)
+	return documents
 }
 
 // manyFields stores documents with as many rows in the listings as there can be, and with the longest keys.
@@ -128,6 +156,13 @@ func (m *machine) stage(id string, chunks int, snippets ...*command.SnippetInput
 		m.one(chunk)
 	}
 	return fromChunks(1, uint32(chunks), putDoc(id))
+}
+
+// beginToDropVectors makes the collection's vectors stale, and returns the mutation that drops some.
+func (m *machine) beginToDropVectors() *command.Mutation {
+	m.must(putColl(&command.PutCollection{Embedder: new("e"), Reembed: true}))
+	drop := &command.DropVectors{CollectionId: m.collection("c").ID, Dimension: 2}
+	return &command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}}
 }
 
 // The ways in which mutations get into an entry.
@@ -271,6 +306,35 @@ var worstCases = []worstCase{
 	{"patch_documents", "long metadata", 0, alone | prepared, func(m *machine) []*command.Mutation {
 		return times(1, patchFound(`{"b":1}`, m.found(longMetadata(m))...))
 	}},
+	{"patch_documents", "largest metadata", 0, alone | prepared, func(m *machine) []*command.Mutation {
+		return times(1, patchFound(`{"b":1}`, m.found(largestMetadata(m))...))
+	}},
+	{"patch_document", "largest metadata", 0, batched, each(largestMetadata, func(id string) *command.Mutation {
+		return patchDoc(id, "", `{"b":1}`)
+	})},
+	{"patch_document", "largest metadata of short values", 0, batched, func(m *machine) []*command.Mutation {
+		m.must(withMetadata(putDoc("d"), largestList()))
+		return forDocuments(8, func(name string) *command.Mutation { return patchDoc("d", "", `{"`+name+`":1}`) })
+	}},
+	{"put_document", "largest metadata of short values", 0, alone, func(m *machine) []*command.Mutation {
+		m.must(withMetadata(putDoc("d"), largestText()))
+		return times(1, withMetadata(putDoc("d"), largestList()))
+	}},
+	{"put_document", "largest metadata", 0, batched, each(largestMetadata, func(id string) *command.Mutation {
+		return putDoc(id)
+	})},
+	{"append_snippets", "largest metadata", 0, batched, each(largestMetadata, func(id string) *command.Mutation {
+		return appendSnips(id, text("y"))
+	})},
+	{"delete_document", "largest metadata", 0, batched, each(largestMetadata, deleteDoc)},
+	{"delete_owner", "largest metadata", 0, alone, func(m *machine) []*command.Mutation {
+		largestMetadata(m)
+		return times(1, deleteOwner("a"))
+	}},
+	{"drop_vectors", "largest metadata", 0, alone, func(m *machine) []*command.Mutation {
+		largestMetadata(m)
+		return times(1, m.beginToDropVectors())
+	}},
 	{"put_collection", "long indexes", 0, batched, func(m *machine) []*command.Mutation {
 		m.must(putColl(&command.PutCollection{PointIndexes: fmt.Sprintf(`{%q:1}`, strings.Repeat("x", 60_000))}))
 		return forDocuments(300, func(id string) *command.Mutation { return putDoc(id) })
@@ -288,9 +352,7 @@ var worstCases = []worstCase{
 	}},
 	{"drop_vectors", "long metadata", 0, alone, func(m *machine) []*command.Mutation {
 		longMetadata(m)
-		m.must(putColl(&command.PutCollection{Embedder: new("e"), Reembed: true}))
-		drop := &command.DropVectors{CollectionId: m.collection("c").ID, Dimension: 2}
-		return times(1, &command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}})
+		return times(1, m.beginToDropVectors())
 	}},
 	{"move_away", "many snippets", 0, prepared, func(m *machine) []*command.Mutation {
 		away := &command.MoveAway{}

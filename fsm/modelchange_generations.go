@@ -143,7 +143,7 @@ func (c *change) putNewSnippet(d *snippet.Document, s *snippet.Snippet, created 
 
 // setWaitingVectors is setVectors for the waiting generation. An empty vector records that the model refuses the text.
 func (c *change) setWaitingVectors(in *command.SetVectors) (*command.Result, error) {
-	docs := embeddedDocuments{}
+	docs := newEmbeddedDocuments()
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	for _, v := range in.GetVectors() {
 		d, index, m, err := c.numbered(docs, v.GetNumber())
@@ -217,7 +217,7 @@ func (c *change) dropRetired() (*command.Result, error) {
 	if !c.coll.Retiring() {
 		return r, nil // a retry of the last command
 	}
-	docs := embeddedDocuments{}
+	docs := newEmbeddedDocuments()
 	err := c.walkDown(docs, &c.coll.Retired.Below, func(d *embeddedDocument, index int, m *storage.SnippetMeta) error {
 		return c.rewriteVectors(d, index, m, func() {})
 	})

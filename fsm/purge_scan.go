@@ -14,7 +14,8 @@ import (
 const maxPurgedBytes = 1 << 20
 
 // Finder looks up documents of a collection by their ID and Owner, in whichever shard stores that owner's documents.
-// The result has nil where that shard has no document with the id. A nil Finder reads the view itself.
+// The result has nil where that shard has no document with the id. In place of its metadata, a document has the
+// snippet.MetadataDigest. A nil Finder reads the view itself.
 type Finder func(ctx context.Context, collection string, wanted []snippet.Document) ([]*snippet.Document, error)
 
 // find looks up documents with f, or in the view itself if f is nil. A collection that is gone has no documents.
@@ -32,6 +33,9 @@ func (v *View) find(
 	for i := range wanted {
 		if found[i], err = v.Document(c.ID, wanted[i].ID); err != nil {
 			return nil, err
+		}
+		if d := found[i]; d != nil {
+			d.Metadata = snippet.MetadataDigest(d.Metadata)
 		}
 	}
 	return found, nil
@@ -168,14 +172,14 @@ func (v *View) decideWhatStays(ctx context.Context, page []storedResult, f Finde
 	return nil
 }
 
-// whatStays says how much of a result the document, which may be nil, still has.
+// whatStays says how much of a result the document still has. now is from a Finder, and may be nil.
 func whatStays(r *command.Result, now *snippet.Document) byte {
 	then := r.GetDocument()
 	// The document was deleted. Its id may have gone to another owner since.
 	if now == nil || now.Owner != ownerOf(then.GetOwner()) {
 		return keepNothing
 	}
-	sameHeader := now.Title == then.GetTitle() && bytes.Equal(now.Metadata, then.GetMetadata())
+	sameHeader := now.Title == then.GetTitle() && bytes.Equal(now.Metadata, snippet.MetadataDigest(then.GetMetadata()))
 	// The snippet isn't read, so only an unchanged revision proves that the document still has the result's text.
 	sameText := r.GetSnippet() == nil || now.Revision == then.GetRevision()
 	if sameHeader && sameText {

@@ -25,6 +25,8 @@ const (
 	// maxScannedPerCall limits the rows that it scans.
 	maxMovedPerCall   = 256
 	maxScannedPerCall = 20_000
+	// maxScannedLargeBytes limits the large metadata that one call scans.
+	maxScannedLargeBytes = 64 << 20
 	// maxMovedRowBytes is the size of the largest idempotency row that fits into a command, with the rest of MoveKeys.
 	maxMovedRowBytes = snippet.MaxCommandBytes - 1<<10
 )
@@ -180,13 +182,17 @@ func (p *pass) keys(after []byte) (steps []MoveStep, next []byte, err error) {
 	return steps, next, nil
 }
 
-// withoutContents returns an idempotency row after dropContents. Only a batch's row can be too large for a command.
+// withoutContents returns an idempotency row without titles, metadata and texts. A row is too large for a command if it
+// is that of a batch, or has both large metadata and a long text.
 func withoutContents(row []byte) ([]byte, error) {
 	request, r, err := decodeRow(row)
 	if err != nil {
 		return nil, err
 	}
 	dropContents(r)
+	if r.GetDocument() != nil {
+		purgeResult(r, keepNames)
+	}
 	return encodeRow(request, r)
 }
 
@@ -307,15 +313,18 @@ func (p *pass) idEntries(c *snippet.Collection) (more bool, err error) {
 func (p *pass) documents(c *snippet.Collection) (more bool, err error) {
 	var found []*snippet.Document
 	last := p.after
+	var foundBytes, scannedBytes int // of large metadata
 	err = p.EachDocument(p.ctx, c.ID, p.after, func(d *snippet.Document) bool {
-		more = p.atLimit(len(found))
+		more = p.atLimit(len(found)) || foundBytes > p.maxBytes || scannedBytes > maxScannedLargeBytes
 		if more {
 			return false
 		}
 		p.read++
 		last = d.ID
+		scannedBytes += d.LargeBytes()
 		if p.shard.leaving(command.Slot(c.Name, d.ID)) || p.shard.leaving(command.DocumentSlot(c.Name, d.ID, d.Owner)) {
 			found = append(found, d)
+			foundBytes += d.LargeBytes()
 		}
 		return true
 	})

@@ -28,7 +28,7 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 	default:
 		return r, nil // the vectors are for a generation that has been retired meanwhile (invariant G3)
 	}
-	docs := embeddedDocuments{}
+	docs := newEmbeddedDocuments()
 	for _, v := range in.GetVectors() {
 		d, index, m, err := c.numbered(docs, v.GetNumber())
 		if err != nil {
@@ -101,7 +101,7 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 	if c.coll.StaleBelow == 0 {
 		return r, nil // a retry of the last command
 	}
-	docs := embeddedDocuments{}
+	docs := newEmbeddedDocuments()
 	err := c.walkDown(docs, &c.coll.StaleBelow, func(d *embeddedDocument, index int, m *storage.SnippetMeta) error {
 		return c.rewriteVectors(d, index, m, func() {
 			if m.Embedded {
@@ -125,12 +125,13 @@ func (c *change) dropVectors(in *command.DropVectors) (*command.Result, error) {
 }
 
 // walkDown visits snippets in descending order of their numbers, starting just under the cursor *below, which it lowers
-// as it goes. It stops after MaxDropVectors numbers, or earlier if finding the snippets takes too many reads.
+// as it goes. It stops after MaxDropVectors numbers, or earlier if finding the snippets takes too many reads, or if
+// their documents have too much metadata.
 func (c *change) walkDown(
-	docs embeddedDocuments, below *uint64, visit func(d *embeddedDocument, index int, m *storage.SnippetMeta) error,
+	docs *embeddedDocuments, below *uint64, visit func(d *embeddedDocument, index int, m *storage.SnippetMeta) error,
 ) error {
 	visitable := c.work.visited + c.f.rules.maxVisited/4
-	for n := 0; n < MaxDropVectors && *below > 0 && c.work.visited <= visitable; n++ {
+	for n := 0; n < MaxDropVectors && *below > 0 && c.work.visited <= visitable && !docs.isFull(); n++ {
 		*below--
 		d, index, m, err := c.numbered(docs, *below)
 		if err == nil && d != nil {
@@ -155,32 +156,48 @@ func (c *change) requireEmbedded(id uint32) error {
 	return nil
 }
 
-// embeddedDocuments are the documents whose vectors a command changes, by id.
-type embeddedDocuments map[string]*embeddedDocument
+// embeddedDocuments are the documents whose vectors a command changes. Each is held and written with its metadata.
+type embeddedDocuments struct {
+	byID       map[string]*embeddedDocument
+	largeBytes int // see snippet.Document.LargeBytes
+}
 
-// numbered finds the snippet of a text. d is nil if the text was deleted.
-func (c *change) numbered(docs embeddedDocuments, number uint64) (
+func newEmbeddedDocuments() *embeddedDocuments {
+	return &embeddedDocuments{byID: map[string]*embeddedDocument{}}
+}
+
+// isFull reports whether the command may read no further document. The state machine has to bound this itself, because
+// the leader never refuses the commands of embedders for their cost.
+func (docs *embeddedDocuments) isFull() bool { return docs.largeBytes >= snippet.LargePageBytes }
+
+// numbered finds the snippet of a text. d is nil if the text was deleted. If docs is full, it refuses the command, and
+// the embedder then sends one vector at a time.
+func (c *change) numbered(docs *embeddedDocuments, number uint64) (
 	d *embeddedDocument, index int, m *storage.SnippetMeta, err error,
 ) {
+	if docs.isFull() {
+		return nil, 0, nil, refuse(command.Outcome_LIMIT_EXCEEDED, "the documents of these vectors have too much metadata")
+	}
 	id, guess, err := c.b.TextPlace(c.coll.ID, number)
 	if err != nil || id == "" {
 		return nil, 0, nil, err
 	}
-	d = docs[id]
+	d = docs.byID[id]
 	if d == nil {
 		if d, err = c.embeddedDocument(id); err != nil {
 			return nil, 0, nil, err
 		}
-		docs[id] = d
+		docs.byID[id] = d
+		docs.largeBytes += d.LargeBytes()
 	}
 	index, m, err = c.findSnippet(d, number, guess)
 	return d, index, m, err
 }
 
 // storeEmbedded writes the documents and the collection with their counters.
-func (c *change) storeEmbedded(docs embeddedDocuments) error {
-	for _, id := range slices.Sorted(maps.Keys(docs)) {
-		d := docs[id]
+func (c *change) storeEmbedded(docs *embeddedDocuments) error {
+	for _, id := range slices.Sorted(maps.Keys(docs.byID)) {
+		d := docs.byID[id]
 		if err := c.b.PutDocument(c.coll.ID, &d.Document, &d.stored); err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
@@ -131,6 +132,10 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	s.c.rows.Rewind(used)
 	for ; s.unreserved >= factMemoryStep; s.unreserved -= factMemoryStep {
 		free, err := s.c.s.memory.Reserve(ctx, factMemoryStep)
+		if overload, ok := errors.AsType[*contract.OverloadError](err); ok {
+			overload.Detail += fmt.Sprintf(", and this call holds %d MiB of facts and their former versions; "+
+				"try again, name fewer ids, forget former versions first, or raise --memory-limit", len(s.reservations))
+		}
 		if err != nil {
 			return nil, err
 		}

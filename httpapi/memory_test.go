@@ -234,18 +234,23 @@ func TestNoBodyTakesANodePastItsMemory(t *testing.T) {
 	if testing.Short() {
 		t.Skip("computes for seconds")
 	}
-	const (
-		limit     = 16 << 20
-		bodyBytes = limit / 64
-		// The live heap includes garbage allocated during a GC cycle, and that amount depends on the scheduler.
-		most = 3 * limit
-	)
+	t.Run("all routes", func(t *testing.T) { sendCostlyBodies(t, 16<<20, costlyBodies()) })
+	t.Run("the largest metadata in a body", func(t *testing.T) {
+		sendCostlyBodies(t, 64*snippet.MaxMetadataBytes, largestMetadataBodies())
+	})
+	t.Run("the largest metadata in many documents", requestManyLargeDocuments)
+}
+
+// sendCostlyBodies sends bodies of up to a 64th of its memory limit to a node.
+func sendCostlyBodies(t *testing.T, limit int64, bodies map[string][]costlyBody) {
+	bodyBytes := limit / 64
+	// The live heap includes garbage allocated during a GC cycle, and that amount depends on the scheduler.
+	most := 3 * limit
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = limit
 		o.QueueWait = time.Minute
 		o.ImportIdle = time.Minute
 	})
-	bodies := costlyBodies()
 	for _, r := range allRoutes() {
 		collection := "notes"
 		if r.API == apiQdrant {

@@ -54,6 +54,17 @@ func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
 	for i, id := range ids {
 		keys[i] = lookup.Key(w.coll, id)
 	}
+	// Each page gathers all remaining documents. With large metadata, only a few fit into a page, and the work would be
+	// quadratic. So a later page that begins with such a document covers only twice as many as are likely to fit.
+	if next > 0 && next < len(keys) {
+		first, err := query.Document(w.view, w.coll.ID, keys[next])
+		if err != nil {
+			return idsPlace{}, err
+		}
+		if !lookup.Missing(first) && first.LargeBytes() > 0 {
+			keys = keys[:min(len(keys), next+2*contentPageBytes/first.LargeBytes())]
+		}
+	}
 	if err := query.Gather(w.c.ctx(), w.view, keys[next:]); err != nil {
 		return idsPlace{}, err
 	}
@@ -201,6 +212,11 @@ func countDocuments(c *call, v View) (*reply, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if count.TooLarge() {
+		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
+			"the values of the field %.100q have more than %d MiB together: give a lower limit, or a filter",
+			field, snippet.MaxLargeGroupBytes>>20)
 	}
 	if count.TooManyGroups() {
 		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,

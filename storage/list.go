@@ -16,6 +16,7 @@ import (
 // Documents returns a page of a collection's documents. A limit of 0 means snippet.DefaultPage,
 // and an empty order means by id. If the query is invalid, the error is a *snippet.FieldError. If
 // documents must be read to evaluate the filter, the page ends early when half of ctx's time is used.
+// It also ends early once it has snippet.LargePageBytes of large metadata.
 //
 // Each page starts right after the key at which the previous one ended. So the pages of a listing
 // neither repeat nor skip a document that exists all the time, even if others change in between.
@@ -243,6 +244,11 @@ func (l *listing) rows(ctx context.Context, s session, flags int, failed *error)
 	return s.rows(ctx, l.cf, l.lo, l.hi, flags, failed)
 }
 
+// isFull reports whether a page with so many documents, and so much large metadata, takes no more.
+func (l *listing) isFull(documents, largeBytes int) bool {
+	return documents >= l.q.Limit || largeBytes >= snippet.LargePageBytes
+}
+
 // pager fills a page with documents that come in the order of the listing.
 type pager struct {
 	*listing
@@ -252,6 +258,8 @@ type pager struct {
 	// until is when the page ends even if it isn't full; zero: never.
 	until  time.Time
 	missed int // documents that didn't match
+	// largeBytes is the large metadata in the page.
+	largeBytes int
 }
 
 // newPager returns a pager that leaves half of ctx's time to its caller.
@@ -272,7 +280,7 @@ func (p *pager) tied(key []byte) bool {
 // sets the cursor. key returns the document's key.
 func (p *pager) ends(key func() []byte) bool {
 	late := p.missed > 0 && !p.until.IsZero() && time.Now().After(p.until)
-	if len(p.page.Documents) < p.q.Limit && !late || p.tied(key()) {
+	if !p.isFull(len(p.page.Documents), p.largeBytes) && !late || p.tied(key()) {
 		return false
 	}
 	p.page.NextCursor = encodeCursor(p.coll, &p.q, p.keyOf(p.last)[len(p.prefix):])
@@ -294,6 +302,7 @@ func (p *pager) offer(ctx context.Context, d *snippet.Document) error {
 		return nil
 	}
 	p.page.Documents = append(p.page.Documents, *d)
+	p.largeBytes += d.LargeBytes()
 	return p.meter.Charge(ctx, d.MemoryBytes())
 }
 
@@ -358,17 +367,19 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		d   *snippet.Document // nil if the document wasn't kept, and must be read again
 	}
 	var list []placed
+	keptLarge := 0
 	err := s.eachMatch(ctx, l.coll, l.selector, ids, func(d *snippet.Document) error {
 		key := l.keyOf(d)
 		if bytes.Compare(key, l.lo) < 0 || l.hi != nil && bytes.Compare(key, l.hi) >= 0 {
 			return nil
 		}
 		// Keep at most one page of documents in memory. Of further matches, keep only the key and the id.
-		if len(list) >= l.q.Limit {
+		if l.isFull(len(list), keptLarge) {
 			list = append(list, placed{key, d.ID, nil})
 			return nil
 		}
 		list = append(list, placed{key, d.ID, d})
+		keptLarge += d.LargeBytes()
 		return l.meter.Charge(ctx, d.MemoryBytes())
 	})
 	if err != nil {
@@ -381,8 +392,9 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 		return bytes.Compare(a.key, b.key)
 	})
 	page := &snippet.ListPage{}
+	largeBytes := 0
 	for i, p := range list {
-		if i >= l.q.Limit && !bytes.Equal(p.key, list[i-1].key) {
+		if l.isFull(i, largeBytes) && !bytes.Equal(p.key, list[i-1].key) {
 			page.NextCursor = encodeCursor(l.coll, &l.q, list[i-1].key[len(l.prefix):])
 			break
 		}
@@ -396,6 +408,7 @@ func (l *listing) pageOfIDs(ctx context.Context, s session, ids []string) (*snip
 			}
 		}
 		page.Documents = append(page.Documents, *p.d)
+		largeBytes += p.d.LargeBytes()
 	}
 	return page, nil
 }

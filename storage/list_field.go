@@ -44,11 +44,12 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 	found := first.heap
 	slices.SortFunc(found, func(a, b placedID) int { return bytes.Compare(a.place, b.place) })
 	page := &snippet.ListPage{}
-	if len(found) > l.q.Limit {
-		found = found[:l.q.Limit]
-		page.NextCursor = encodeCursor(l.coll, &l.q, found[len(found)-1].place)
-	}
-	for _, p := range found {
+	largeBytes := 0
+	for i, p := range found {
+		if l.isFull(i, largeBytes) {
+			page.NextCursor = encodeCursor(l.coll, &l.q, found[i-1].place)
+			break
+		}
 		d, err := s.listedDocument(l.coll, string(p.id))
 		if err != nil {
 			return nil, err
@@ -57,6 +58,7 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 			return nil, err
 		}
 		page.Documents = append(page.Documents, *d)
+		largeBytes += d.LargeBytes()
 	}
 	return page, nil
 }

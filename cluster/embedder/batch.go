@@ -144,7 +144,8 @@ func (t *term) store(b *batch, vectors []*command.NumberedVector) error {
 	case r.GetOutcome() == command.Outcome_COLLECTION_NOT_FOUND:
 		return nil // the collection was deleted
 	case !r.GetOutcome().Applied() && len(vectors) > 1:
-		// Finding snippets that have moved within large documents is costly. Write them one by one.
+		// It is costly to find snippets that have moved within large documents, and to rewrite large metadata. Write
+		// the vectors one by one.
 		for i := range vectors {
 			if err := t.store(b, vectors[i:i+1]); err != nil {
 				return err

@@ -105,7 +105,7 @@ func readFirstSnippets(
 		if err != nil {
 			return nil, err
 		}
-		size += snippetsBytes(first)
+		size += snippetsBytes(first) + d.LargeBytes() // large metadata isn't sent, but takes long to read
 		if size > readAheadBytes {
 			if len(all) == 0 { // an empty result would mean that this node doesn't support read-ahead
 				all = append(all, nil)

@@ -35,6 +35,8 @@ func (s Slot) authoritative(leftIn uint64) bool {
 // The JSON name "signpost" is the released name of an id index entry.
 type lookupResult struct {
 	Document *snippet.Document `json:"document,omitempty"`
+	// Omitted says that Document lacks its metadata, which is large: see locate.
+	Omitted bool `json:"omitted,omitempty"`
 	// IDEntry is the owner that the id index entry names. The document is in that owner's slot, unless the entry is
 	// stale.
 	IDEntry snippet.Owner `json:"signpost,omitzero"`

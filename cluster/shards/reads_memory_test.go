@@ -148,7 +148,7 @@ func TestAPeerReadsLittleMoreThanItSends(t *testing.T) {
 		if out.List != nil {
 			sent = len(out.List.Documents)
 		}
-		if sent != maxReadBytes/len(metadata) || meter.bytes > maxReadBytes+minListPart*snippet.MaxMetadataBytes {
+		if sent != maxReadBytes/len(metadata) || meter.bytes > maxReadBytes+minListPart*snippet.OldMetadataBytes {
 			t.Errorf("%d documents were sent, and %d bytes read", sent, meter.bytes)
 		}
 	}

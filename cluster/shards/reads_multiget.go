@@ -20,6 +20,32 @@ type probe struct {
 	leftIn uint64 // the argument for Slot.authoritative
 }
 
+// gatheredDocument is a document that a multi-get has found, with its shard.
+type gatheredDocument struct {
+	*lookupResult
+	shard string
+}
+
+// whole returns a gathered document with its metadata. It reads large metadata now, from the shard's pinned view, and
+// doesn't keep it. So a multi-get holds only one such document at a time.
+func (v *view) whole(ctx context.Context, g *gatheredDocument) (_ *snippet.Document, err error) {
+	if !g.Omitted {
+		return g.Document, nil
+	}
+	id := g.Document.ID
+	slot := command.DocumentSlot(v.collection, id, g.Document.Owner)
+	var found *lookupResult
+	if remote := v.remote(g.shard); remote != nil {
+		found, err = remote.lookup(ctx, v.collection, slot, id)
+	} else {
+		found, err = lookup(v.View, v.collection, slot, id) // a localReader would replace the view at a lock
+	}
+	if err != nil {
+		return nil, err
+	}
+	return found.Document, nil
+}
+
 // Gather implements View with a multi-get. It reads the documents again until the shards' views are consistent, so that
 // each cross-shard transaction is visible in all of the documents or in none.
 func (v *view) Gather(ctx context.Context, ids []string) error {
@@ -43,7 +69,10 @@ func (v *view) Gather(ctx context.Context, ids []string) error {
 // But a transaction may have reassigned the id between the two reads, and only consistent views can tell.
 func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Document, error) {
 	err := v.Gather(ctx, []string{id})
-	return v.gathered[id], err
+	if err != nil || v.gathered[id] == nil {
+		return nil, err
+	}
+	return v.whole(ctx, v.gathered[id])
 }
 
 // gather is one attempt of Gather. It works in rounds, with one request per shard and round. Documents that an id index
@@ -52,7 +81,7 @@ func (v *view) rereadConsistently(ctx context.Context, id string) (*snippet.Docu
 func (v *view) gather(ctx context.Context, ids []string) (names []string, err error) {
 	c := v.reads.catalog.current()
 	v.locations = nil
-	v.gathered = map[string]*snippet.Document{}
+	v.gathered = map[string]*gatheredDocument{}
 	probes := map[string]probe{}
 	for _, id := range ids {
 		v.gathered[id] = nil
@@ -80,7 +109,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 				target := targetOf(c, at.slot)
 				switch {
 				case result.Document != nil:
-					v.gathered[id] = result.Document
+					v.gathered[id] = &gatheredDocument{result, shard}
 					v.setLocation(id, shard, v.reader(shard))
 				case !result.IDEntry.IsZero():
 					ownerSlot := command.Slot(v.collection, command.OwnerKey(result.IDEntry))
@@ -103,7 +132,7 @@ func (v *view) gather(ctx context.Context, ids []string) (names []string, err er
 	return names, nil
 }
 
-// locate looks up documents in the view of one shard, each in the slot of its probe.
+// locate looks up documents in the view of one shard, each in the slot of its probe. It omits large metadata.
 func (v *view) locate(
 	ctx context.Context, shard string, ids []string, probes map[string]probe,
 ) ([]*lookupResult, error) {
@@ -113,7 +142,7 @@ func (v *view) locate(
 	}
 	remote := v.remote(shard)
 	if remote == nil {
-		return locate(ctx, v.View, v.collection, ids, slots, math.MaxInt)
+		return locate(ctx, v.View, v.collection, ids, slots, math.MaxInt, true)
 	}
 	remote.mu.Lock()
 	defer remote.mu.Unlock()
@@ -121,7 +150,7 @@ func (v *view) locate(
 	for len(located) < len(ids) { // a response has only as many documents as fit into an RPC
 		done := len(located)
 		out, err := remote.call(ctx, &readRequest{
-			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], Partial: true,
+			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], Partial: true, OmitLarge: true,
 		})
 		if err != nil {
 			return nil, err
@@ -142,8 +171,9 @@ func (r *lookupResult) metadataBytes() int {
 }
 
 // locate calls lookup for each ids[i] in slots[i]. It returns fewer results if their metadata would exceed maxBytes.
+// With omitLarge, the results lack large metadata.
 func locate(
-	ctx context.Context, v View, collection string, ids []string, slots []byte, maxBytes int,
+	ctx context.Context, v View, collection string, ids []string, slots []byte, maxBytes int, omitLarge bool,
 ) ([]*lookupResult, error) {
 	if len(slots) != len(ids) {
 		return nil, fmt.Errorf("shards: %d slots for %d documents", len(slots), len(ids))
@@ -153,6 +183,10 @@ func locate(
 		var err error
 		if out[i], err = lookup(v, collection, slots[i], id); err != nil {
 			return nil, err
+		}
+		if omitLarge && out[i].Document.LargeBytes() > 0 {
+			out[i].Document.Metadata = nil
+			out[i].Omitted = true
 		}
 		maxBytes -= out[i].metadataBytes()
 		if maxBytes < 0 {

@@ -246,7 +246,14 @@ func (cr *clusterReader) findDocuments(
 					if result.empty() && !result.Slot.authoritative(0) {
 						return ErrMigrating
 					}
-					found[some[j]] = result.Document
+					d, err := v.whole(ctx, &gatheredDocument{result, shard})
+					if err != nil {
+						return err
+					}
+					if d != nil {
+						d.Metadata = snippet.MetadataDigest(d.Metadata)
+					}
+					found[some[j]] = d
 				}
 				return err
 			})

@@ -194,7 +194,7 @@ func (out *readResponse) read(ctx context.Context, v View, shard string, in *rea
 	ctx = fair.WithOwner(ctx, cmp.Or(in.QueuedFor, fair.OwnerOf(ctx)))
 	switch {
 	case len(in.Locate) > 0:
-		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots, maxReadBytes)
+		out.Located, err = locate(ctx, v, in.Collection, in.Locate, in.Slots, maxReadBytes, in.OmitLarge)
 		return err
 	case in.count() != nil:
 		out.Count, err = countShard(ctx, v, in.Collection, in.count())

@@ -10,10 +10,12 @@ import (
 
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A cross-shard transaction is a two-phase commit. The node that received the request is the coordinator, and stores
@@ -160,6 +162,9 @@ func (tx *transactions) coordinate(
 		tx.completeTxn(ctx, t, 0)
 		return conflict, err
 	}
+	if c.GetBatch() != nil {
+		fitResults(commit)
+	}
 	failpoint.Hit(failpoint.TxnPrepared)
 	if !mayCommit() {
 		tx.completeTxn(ctx, t, 0)
@@ -196,6 +201,24 @@ func (tx *transactions) coordinate(
 	}
 	tx.completeTxn(ctx, t, commitIndex)
 	return r, err
+}
+
+// fitResults removes the titles, metadata and texts from the participants' results if the Commit of a batch wouldn't
+// fit into a log entry with them. The state machine does the same to any large result of a batch.
+func fitResults(commit *command.Commit) {
+	const otherFieldsBytes = 2 << 10 // the command's idempotency key and scope
+	if proto.Size(commit) <= snippet.MaxCommandBytes-otherFieldsBytes {
+		return
+	}
+	for _, o := range commit.GetOperations() {
+		if d := o.GetResult().GetDocument(); d != nil {
+			d.Title = ""
+			d.Metadata = nil
+		}
+		if s := o.GetResult().GetSnippet(); s != nil {
+			s.Content = ""
+		}
+	}
 }
 
 // replayOnly is for a transaction that a participant has refused for its cost. The request may be a retry of one that

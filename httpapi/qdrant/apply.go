@@ -22,6 +22,9 @@ const (
 	batchBytes = snippet.MaxCommandBytes - 32<<10
 	// batchPoints allows for two operations per point.
 	batchPoints = snippet.MaxBatch / 2
+	// bulkLargeBytes bounds the large payloads of the points in a bulk mutation. Such a mutation is divided into steps,
+	// and begins again if they don't end in time.
+	bulkLargeBytes = 32 << 20
 )
 
 // pointsPerCommand returns batchPoints, unless a test has lowered it.

@@ -55,18 +55,8 @@ func (r *Request) Retrieve(ctx context.Context) error {
 			used := rows.Used()
 			for some := range slices.Chunk(ids, pointsAtOnce) {
 				rows.Rewind(used)
-				found, err := rd.byID(ctx, some)
-				if err != nil {
+				if err := rd.eachByID(ctx, some, func(p *point) error { return write(p, nil) }); err != nil {
 					return err
-				}
-				for _, id := range some {
-					p := found[id]
-					if p == nil {
-						continue
-					}
-					if err := write(p, nil); err != nil {
-						return err
-					}
 				}
 			}
 			return nil

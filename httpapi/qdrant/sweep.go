@@ -165,11 +165,13 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 		return nil, err
 	}
 	out := &page{blind: s.byIDs, owners: write.OwnerCounts{}}
+	deletesByIDs := s.bulkDeletes && s.byIDs // which is atomic for payloads of any size that the leader accepts
+	largeBytes := 0
 	for p, err := range rd.selected(ctx, s.selection, from, size+1) {
 		if err != nil {
 			return nil, err
 		}
-		if len(out.found) == size {
+		if len(out.found) == size || largeBytes >= bulkLargeBytes && !deletesByIDs {
 			out.next = &p.id
 			break
 		}
@@ -188,6 +190,7 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 		out.owners[p.document.Owner]++
 		out.operations = append(out.operations, e.operations...)
 		out.bytes += e.bytes
+		largeBytes += p.document.LargeBytes()
 	}
 	// One write may create the missing points and replace the others. A blind page would change a part of that write.
 	if s.isWhole(out) && len(out.found) < len(s.missing) {

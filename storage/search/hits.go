@@ -20,6 +20,9 @@ type foundDocument struct {
 	stripped bool
 	// shown is the document with its metadata. It is nil until a hit in this document is read for the response.
 	shown *snippet.Document
+	// largeBytes is the whole document's LargeBytes. charged says that chargeLarge has charged them in advance.
+	largeBytes int
+	charged    bool
 	// indexes maps snippet numbers to indexes within the document. It is nil until currentIndex needs it.
 	indexes map[uint64]int
 	// isConversation caches the result of searcher.isConversation.
@@ -73,6 +76,7 @@ func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, 
 	}
 	if found == nil {
 		found = x.keepDocument(d)
+		found.largeBytes = d.LargeBytes()
 		x.docs[id] = found
 	}
 	return found, d, nil
@@ -89,6 +93,9 @@ func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, 
 		return nil, nil, err
 	}
 	found.shown = whole
+	if found.charged {
+		return found, whole, nil
+	}
 	return found, whole, x.meter.Charge(x.ctx, len(whole.Metadata))
 }
 
@@ -96,6 +103,7 @@ func (x *searcher) shownDocument(id string) (*foundDocument, *snippet.Document, 
 func (x *searcher) forgetShown() {
 	for _, found := range x.docs {
 		found.shown = nil
+		found.charged = false
 	}
 }
 
@@ -137,6 +145,42 @@ func (x *searcher) documentOf(hit rank.Scored) (*foundDocument, error) {
 func (x *searcher) hit(hit rank.Scored) (*snippet.Hit, error) {
 	shown := &snippet.Hit{}
 	return shown, x.readHit(shown, hit)
+}
+
+// readHits reads everything that some hits show.
+func (x *searcher) readHits(hits []rank.Scored) ([]snippet.Hit, error) {
+	shown := make([]snippet.Hit, len(hits))
+	charged := false
+	for i, hit := range hits {
+		if err := x.readHit(&shown[i], hit); err != nil {
+			return nil, err
+		}
+		if !charged && shown[i].Document.LargeBytes() > 0 {
+			charged = true
+			if err := x.chargeLarge(hits[i+1:]); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return shown, nil
+}
+
+// chargeLarge charges the large metadata of hits in one piece, without keeping it. The meter then learns how much the
+// search needs in all, and can refuse one that never fits. Otherwise the search would fill the memory, and wait for
+// more until its deadline.
+func (x *searcher) chargeLarge(hits []rank.Scored) error {
+	bytes := 0
+	for _, hit := range hits {
+		d, err := x.documentOf(hit)
+		if err != nil {
+			return err
+		}
+		if d.largeBytes > 0 && d.shown == nil && !d.charged {
+			d.charged = true
+			bytes += d.largeBytes
+		}
+	}
+	return x.meter.Charge(x.ctx, bytes)
 }
 
 // readHit is like hit, but fills in the caller's struct.

@@ -253,11 +253,8 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	}
 	result.Exact = x.isExact() // check again, because the ranking may have used an approximation
 	page := hits[min(x.q.Offset, len(hits)):min(end, len(hits))]
-	result.Hits = make([]snippet.Hit, len(page))
-	for i, hit := range page {
-		if err := x.readHit(&result.Hits[i], hit); err != nil {
-			return nil, err
-		}
+	if result.Hits, err = x.readHits(page); err != nil {
+		return nil, err
 	}
 	if len(x.knownOwners) == 1 {
 		// Prefetching runs under this owner's permit, so other owners don't pay for it. An error is ignored, because

@@ -113,17 +113,10 @@ func (p *ShardSearch) List(
 }
 
 // Fetch implements rank.Shard.
-func (p *ShardSearch) Fetch(ctx context.Context, hits []rank.Scored) ([]snippet.Hit, error) {
-	shown := make([]snippet.Hit, 0, len(hits))
-	err := p.step(ctx, func(x *searcher) error {
-		for _, hit := range hits {
-			full, err := x.hit(hit)
-			if err != nil {
-				return err
-			}
-			shown = append(shown, *full)
-		}
-		return nil
+func (p *ShardSearch) Fetch(ctx context.Context, hits []rank.Scored) (shown []snippet.Hit, err error) {
+	err = p.step(ctx, func(x *searcher) (err error) {
+		shown, err = x.readHits(hits)
+		return err
 	})
 	return shown, err
 }
@@ -214,6 +207,8 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 			candidate.ID = candidate.Hit.Document.ID
 			candidate.Index = candidate.Hit.Index
 			candidate.Text = candidate.Hit.TextScore
+			// Few candidates reach the final page, so a second round costs less than sending their large metadata.
+			full = candidate.Hit.Document.LargeBytes() == 0
 		}
 		if score, ok, err := x.fusionScore(hit.Number); err != nil {
 			return nil, err

@@ -13,6 +13,8 @@ const MaxGroups = 1_000
 const (
 	// maxPartitionBytes bounds the memory of the groups of one Partition. That is about 50,000 short values.
 	maxPartitionBytes = 8 << 20
+	// MaxLargeGroupBytes bounds the sum of a count's values that are longer than OldMetadataBytes.
+	MaxLargeGroupBytes = 8 << 20
 	// groupBytes is the memory of a group without its key and its value.
 	groupBytes = 128
 )
@@ -39,6 +41,8 @@ type Count struct {
 	Partition *Partition
 	groups    map[string]*Group // by equality key
 	bytes     int               // the memory of groups
+	// largeBytes is the size of the values that are longer than OldMetadataBytes.
+	largeBytes int
 }
 
 // Group is a value of a field, with the number of documents that have it.
@@ -113,6 +117,9 @@ func (c *Count) group(v operand) *Group {
 		// Count the key twice instead of the key and the value. The value's length depends on which spelling of it came
 		// first.
 		c.bytes += groupBytes + 2*len(key)
+		if len(value) > OldMetadataBytes {
+			c.largeBytes += len(value)
+		}
 	}
 	g.Value = min(g.Value, value)
 	return g
@@ -128,14 +135,17 @@ func (c *Count) Merge(documents int, groups []Group) {
 	}
 }
 
-// TooManyGroups reports whether there are more than MaxGroups groups, or more than a Partition may have. Counting may
-// stop then, so the numbers may be too low.
+// TooManyGroups reports whether there are more than MaxGroups groups, or more than a Partition may have, or whether
+// their values are TooLarge. Counting may stop then, so the numbers may be too low.
 func (c *Count) TooManyGroups() bool {
 	if c.Partition != nil {
 		return c.bytes > maxPartitionBytes
 	}
-	return len(c.groups) > MaxGroups
+	return len(c.groups) > MaxGroups || c.TooLarge()
 }
+
+// TooLarge reports whether the long values exceed MaxLargeGroupBytes.
+func (c *Count) TooLarge() bool { return c.largeBytes > MaxLargeGroupBytes }
 
 // Groups returns the groups, the largest first, and groups of equal size by value.
 func (c *Count) Groups() []Group {

@@ -335,7 +335,7 @@ type ListQuery struct {
 type ListPage struct {
 	Documents []Document
 	// NextCursor is empty on the last page. With a filter a page may hold fewer than Limit documents, even none, and
-	// still have a next page: a page ends when it has spent half of its time on documents that don't match. A page from
-	// several shards may also end early because its metadata is large.
+	// still have a next page: a page ends when it has spent half of its time on documents that don't match. A page also
+	// ends early if it has much metadata.
 	NextCursor string
 }

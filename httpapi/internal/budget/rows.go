@@ -22,7 +22,7 @@ var errMustWait error = &contract.OverloadError{Reason: contract.MemoryLow, Deta
 // errTooLarge is the error of a read that no wait would help.
 var errTooLarge error = &snippet.FieldError{
 	Field:  "limit",
-	Reason: "asks for more than fits into the node's memory; lower it, or raise --memory-limit",
+	Reason: "asks for more than fits into the node's memory; lower it, name fewer ids, or raise --memory-limit",
 }
 
 // Rows is the account for the rows that one request has read. One goroutine at a time may use it, except that the

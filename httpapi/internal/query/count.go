@@ -80,7 +80,7 @@ func MostFrequent(
 		groups := count.Groups()
 		best = &snippet.Count{}
 		best.Merge(count.Documents, groups[:min(len(groups), limit)])
-		if !exact {
+		if !exact || best.TooLarge() {
 			return best, false, nil
 		}
 		part.Number++

@@ -160,13 +160,16 @@ func (o *Operation) FindOwners(ctx context.Context, ids []string) {
 	o.Found = OwnerCounts{}
 	for some := range slices.Chunk(slices.Sorted(slices.Values(ids)), lookupPage) {
 		q := snippet.ListQuery{IDs: some, Order: snippet.ByID, Limit: lookupPage}
-		found, err := query.Documents(ctx, v, coll, q)
-		rows.Rewind(used)
-		if err != nil {
-			return
-		}
-		for i := range found.Documents {
-			o.Found[found.Documents[i].Owner]++
+		for more := true; more; more = q.Cursor != "" { // large metadata ends a page early
+			found, err := query.Documents(ctx, v, coll, q)
+			rows.Rewind(used)
+			if err != nil {
+				return
+			}
+			for i := range found.Documents {
+				o.Found[found.Documents[i].Owner]++
+			}
+			q.Cursor = found.NextCursor
 		}
 	}
 }

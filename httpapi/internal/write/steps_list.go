@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// lookupPage is how many documents are read by their ids at a time. With the largest metadata, they have 3 MiB.
+// lookupPage is how many documents are read by their ids at a time. Besides large metadata, they have 3 MiB.
 const lookupPage = 50
 
 // list sets the documents that the steps change, each with its revision.
@@ -50,45 +50,52 @@ func (s *steps) listNamed(ctx context.Context, deletion *command.DeleteDocuments
 		return nil
 	}
 	s.listedLate = true
-	current, err := s.o.currentRevisions(ctx, unread, OwnerOf(s.scope))
+	current, more, err := s.o.currentRevisions(ctx, unread, OwnerOf(s.scope), maxFoundBytes)
 	s.left = append(s.left, current...)
+	s.more = s.more || more
 	return err
 }
 
 // currentRevisions reads the revisions of documents from the newest state. It leaves out the documents that are
-// missing, and those of other owners unless scope is zero.
+// missing, and those of other owners unless scope is zero. more is set if it has stopped at maxLargeBytes.
 func (o *Operation) currentRevisions(
-	ctx context.Context, keys []snippet.Key, scope snippet.Owner,
-) (found []*command.FoundDocument, err error) {
+	ctx context.Context, keys []snippet.Key, scope snippet.Owner, maxLargeBytes int,
+) (found []*command.FoundDocument, more bool, err error) {
 	v, err := query.Open(ctx, o.w.node, contract.Consistency{Level: contract.Linearizable})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer v.Close()
 	coll, err := v.Collection(o.Collection)
 	if err != nil || coll == nil {
-		return nil, err
+		return nil, false, err
 	}
 	rows := budget.RowsOf(ctx)
 	used := rows.Used()
 	defer rows.Rewind(used)
 	visible := query.Lookup{Owner: scope}
+	largeBytes := 0
 	for page := range slices.Chunk(keys, lookupPage) {
 		rows.Rewind(used)
 		if err := query.Gather(ctx, v, page); err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		for _, key := range page {
 			d, err := query.Document(v, coll.ID, key)
 			if err != nil {
-				return nil, err
+				return nil, false, err
 			}
-			if !visible.Missing(d) {
-				found = append(found, command.Found(d))
+			if visible.Missing(d) {
+				continue
 			}
+			if largeBytes >= maxLargeBytes {
+				return found, true, nil
+			}
+			found = append(found, command.Found(d))
+			largeBytes += d.LargeBytes()
 		}
 	}
-	return found, nil
+	return found, false, nil
 }
 
 // listOwner lists up to snippet.MaxOwnerDelete of the owner's documents.
@@ -107,6 +114,7 @@ func (s *steps) listOwner(ctx context.Context) error {
 	used := rows.Used()
 	q := snippet.ListQuery{Owner: OwnerOf(s.scope), Order: snippet.ByID, Limit: min(minSweepPage, maxFound())}
 	until := query.HalfTime(ctx)
+	largeBytes := 0
 	for {
 		page, err := query.Documents(ctx, v, coll, q)
 		rows.Rewind(used)
@@ -115,11 +123,12 @@ func (s *steps) listOwner(ctx context.Context) error {
 		}
 		for i := range page.Documents {
 			s.left = append(s.left, command.Found(&page.Documents[i]))
+			largeBytes += page.Documents[i].LargeBytes()
 		}
 		q.Cursor = page.NextCursor
 		q.Limit = min(nextPageLimit(page.Documents), maxFound()-len(s.left))
 		s.more = q.Cursor != ""
-		if !s.more || q.Limit == 0 || time.Now().After(until) {
+		if !s.more || q.Limit == 0 || largeBytes >= maxFoundBytes || time.Now().After(until) {
 			return nil
 		}
 	}

@@ -50,6 +50,9 @@ const (
 	sweepPageBytes  = 512 << 10
 	minSweepPage    = 8
 	sweepPageGrowth = 8
+	// maxFoundBytes bounds the large metadata of the documents that one request finds. The leader reads them all for
+	// each attempt to divide the change, so with more, the request's time could be over before its first step.
+	maxFoundBytes = 64 << 20
 )
 
 // maxFound returns how many documents one request finds by filter or by owner.
@@ -118,6 +121,7 @@ func (o *Operation) findDocuments(
 	rows := budget.RowsOf(ctx)
 	used := rows.Used()
 	defer rows.Rewind(used)
+	largeBytes := 0
 	for {
 		rows.Rewind(used)
 		q.Limit = min(found.end.pageLimit, maxFound()-len(found.documents))
@@ -129,6 +133,7 @@ func (o *Operation) findDocuments(
 			if d := &page.Documents[i]; needs == nil || needs(d) {
 				found.documents = append(found.documents, command.Found(d))
 				o.Found[d.Owner]++
+				largeBytes += d.LargeBytes()
 			}
 		}
 		found.end.pageLimit = nextPageLimit(page.Documents)
@@ -143,7 +148,7 @@ func (o *Operation) findDocuments(
 		}
 		found.end.cursor = q.Cursor
 		found.more = !atEnd || needsSecondPass
-		full := len(found.documents) == maxFound()
+		full := len(found.documents) == maxFound() || largeBytes >= maxFoundBytes
 		if atEnd || full || time.Now().After(until) {
 			return found, nil
 		}

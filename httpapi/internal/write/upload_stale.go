@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -297,7 +298,7 @@ func (u *upload) unchanged(
 		keys[i] = doc.Key()
 		revisions[doc.Key()] = doc.GetRevision()
 	}
-	current, err := u.o.currentRevisions(ctx, keys, cmp.Or(u.o.Scope, owner))
+	current, _, err := u.o.currentRevisions(ctx, keys, cmp.Or(u.o.Scope, owner), math.MaxInt)
 	hasChanged := func(doc *command.FoundDocument) bool { return doc.GetRevision() != revisions[doc.Key()] }
 	return slices.DeleteFunc(current, hasChanged), err
 }

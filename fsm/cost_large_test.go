@@ -1,0 +1,114 @@
+package fsm
+
+import (
+	"bytes"
+	"runtime"
+	"testing"
+
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The leader refuses no command of an embedder for its cost, so each must be small whatever its documents are.
+func TestTheCommandsOfEmbeddersRewriteLittleMetadata(t *testing.T) {
+	m := newCostMachine(t, 2)
+	numbers := make([]uint64, largestMetadata(m))
+	for i := range numbers {
+		numbers[i] = uint64(i)
+	}
+	run := func(change *command.Mutation) *command.Result {
+		c := mutation(change)
+		if cost := m.cost(c); cost.Memory > command.StepMemory {
+			t.Errorf("the command costs %d MiB", cost.Memory/mib)
+		}
+		return m.one(c)
+	}
+	coll := m.collection("c").ID
+	if r := run(setVectors(coll, 2, numbers...)); r.GetOutcome() != command.Outcome_LIMIT_EXCEEDED {
+		t.Errorf("all vectors at once: %s", show(r))
+	}
+	for _, number := range numbers {
+		if r := run(setVectors(coll, 2, number)); r.GetUpdated() != 1 {
+			t.Fatalf("one vector: %s", show(r))
+		}
+	}
+	drop := m.beginToDropVectors()
+	for more := true; more; {
+		r := run(drop)
+		if r.GetUpdated() == 0 || r.GetUpdated() > snippet.LargePageBytes/mib+1 {
+			t.Fatalf("dropping: %s", show(r))
+		}
+		more = r.GetMore()
+	}
+	if left := m.collection("c").Embedded; left != 0 {
+		t.Errorf("%d vectors are left", left)
+	}
+}
+
+func twoShardsAtTheNewestLevel(t *testing.T) (s *shards, old, next *machine) {
+	s, old, next = twoShards(t)
+	old.one(setLevel(storage.NewestLevel))
+	next.one(setLevel(storage.NewestLevel))
+	return s, old, next
+}
+
+func TestAMigrationReadsLittleMoreThanItMoves(t *testing.T) {
+	s, old, next := twoShardsAtTheNewestLevel(t)
+	documents := largestMetadata(old)
+	s.beginMove(1)
+	v, err := old.f.View(t.Context(), 0)
+	must(t, err)
+	defer v.Close()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	steps, _, err := v.Moves(t.Context(), nil, mib/4, func(byte) string { return shardName(1) })
+	runtime.ReadMemStats(&after)
+	must(t, err)
+	if read := (after.TotalAlloc - before.TotalAlloc) / mib; len(steps) != 1 || read > uint64(documents/2) {
+		t.Errorf("the scan has read %d MiB for %d steps", read, len(steps))
+	}
+	if !s.moveData(0) || next.collection("c").Documents != uint64(documents) {
+		t.Errorf("%d documents have moved", next.collection("c").Documents)
+	}
+}
+
+// A migration would otherwise stand still until the key has expired.
+func TestAResultWithLargeMetadataAndALongTextMoves(t *testing.T) {
+	s, old, next := twoShardsAtTheNewestLevel(t)
+	old.must(withMetadata(putDoc("d", prose(mib)), largestText()))
+	patch := keyed("k", "vector", mutation(patchSnip(&command.PatchSnippet{Id: "d", Vector: vector(2)})))
+	first := old.one(patch)
+	s.moveAll(1)
+	if row := next.idempotencyRow("k"); len(row) == 0 || len(row) > maxMovedRowBytes {
+		t.Fatalf("the row has moved with %d bytes, which is no size for a command", len(row))
+	}
+	again := next.one(patch)
+	if !again.GetReplayed() || again.GetDocument().GetRevision() != first.GetDocument().GetRevision() {
+		t.Errorf("the retry got %s", show(again))
+	}
+}
+
+func TestAPurgeComparesLargeMetadataWithoutHoldingIt(t *testing.T) {
+	m := newCostMachine(t, 2)
+	puts := map[string]*command.Command{}
+	for _, id := range []string{"same", "changed"} {
+		puts[id] = keyed(id, "", mutation(withMetadata(putDoc(id), largestText())))
+		m.one(puts[id])
+	}
+	m.must(patchDoc("changed", "", `{"b":1}`))
+	v, err := m.f.View(t.Context(), 0)
+	must(t, err)
+	defer v.Close()
+	found, err := v.find(t.Context(), nil, "c", []snippet.Document{{ID: "same"}})
+	must(t, err)
+	if held := found[0].LargeBytes(); held > 0 {
+		t.Errorf("the scan holds %d bytes of a document", held)
+	}
+	m.purgeResults(t)
+	for id, want := range map[string][]byte{"same": largestText(), "changed": nil} {
+		if got := m.one(puts[id]).GetDocument().GetMetadata(); !bytes.Equal(got, want) {
+			t.Errorf("the stored result for %q has %d bytes of metadata, want %d", id, len(got), len(want))
+		}
+	}
+}
