@@ -105,7 +105,7 @@ func requestManyLargeDocuments(t *testing.T) {
 func TestASearchWhoseMetadataNeverFitsIsRefusedAtOnce(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 16 << 20
-		o.HasMemory = func(bytes int64) bool { return bytes < 2<<20 }
+		o.HasMemory = func(bytes int64) bool { return bytes < 6<<20 }
 	})
 	n.putLargestPoints(t, 12)
 	a := n.do(t, "POST", pointsAsDocuments+"/search", `{"vector":[1,1],"limit":12}`)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/go-json-experiment/json"
@@ -151,16 +152,30 @@ func member(object jsontext.Value, name string) (found jsontext.Value) {
 	return found
 }
 
-// elements returns the elements of a valid JSON array. Other values have none.
-func elements(array jsontext.Value) (all []jsontext.Value) {
-	if array.Kind() != '[' {
-		return nil
+// elements yields the elements of a valid JSON array with their indexes. Other values have none. A slice of them could
+// take twelve times as much memory as the array.
+func elements(array jsontext.Value) iter.Seq2[int, jsontext.Value] {
+	return func(yield func(int, jsontext.Value) bool) {
+		if array.Kind() != '[' {
+			return
+		}
+		d := open(array)
+		for i := 0; d.PeekKind() != ']' && d.PeekKind() != 0; i++ { // the kind is 0 after an error
+			if !yield(i, next(d, array)) {
+				return
+			}
+		}
 	}
-	d := open(array)
-	for d.PeekKind() != ']' && d.PeekKind() != 0 { // the kind is 0 after an error
-		all = append(all, next(d, array))
+}
+
+// hasElement reports whether an element of a valid JSON array passes a test.
+func hasElement(array jsontext.Value, test func(jsontext.Value) bool) bool {
+	for _, element := range elements(array) {
+		if test(element) {
+			return true
+		}
 	}
-	return all
+	return false
 }
 
 // open returns a decoder that is inside an object or an array. It reads a bytes.Buffer in place.

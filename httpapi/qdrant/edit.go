@@ -186,5 +186,5 @@ func isPlainPatch(patch jsontext.Value) bool {
 }
 
 func hasObject(v jsontext.Value) bool {
-	return v.Kind() == '{' || slices.ContainsFunc(elements(v), hasObject)
+	return v.Kind() == '{' || hasElement(v, hasObject)
 }

@@ -3,7 +3,6 @@ package qdrant
 import (
 	"context"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -94,7 +93,7 @@ func (p path) any(v jsontext.Value, test func(jsontext.Value) bool) bool {
 func (p path) anyElement(v jsontext.Value, test func(jsontext.Value) bool) bool {
 	return p.any(v, func(v jsontext.Value) bool {
 		if v.Kind() == '[' {
-			return slices.ContainsFunc(elements(v), test)
+			return hasElement(v, test)
 		}
 		return test(v)
 	})
