@@ -113,7 +113,7 @@ func TestBitmapsStaySmall(t *testing.T) {
 func TestBitmapsSurviveALowerSnippetNumber(t *testing.T) {
 	x, d := newIndex(0), func(i int) snippet.Document { return snippet.Document{ID: fmt.Sprint(i)} }
 	for i := range 2 * minFrequent {
-		x.apply([]update{{document: d(i), added: []uint64{uint64(1000 - i)}}}, 1)
+		x.apply([]update{{document: d(i), added: []uint64{uint64(1000 - i)}}}, 1, maxIndexBytes)
 		checkFrequent(t, x.snapshot(1))
 	}
 	if len(x.frequent) == 0 {

@@ -148,11 +148,15 @@ type update struct {
 	added, removed []uint64
 }
 
-// apply applies the updates of the commit with index at.
-func (x *index) apply(updates []update, at uint64) {
+// apply applies the updates of the commit with index at. It stops once the index is above limitBytes, because metadata
+// can take many times its size here. Such an index lacks updates, so the caller must drop it.
+func (x *index) apply(updates []update, at uint64, limitBytes int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for i := range updates {
+		if x.bytes() > limitBytes {
+			return
+		}
 		u := &updates[i]
 		var snippets span
 		var before, after uint32 = noRow, noRow

@@ -166,12 +166,12 @@ func (w *Indexes) Commit(changes *Changes, dropped []uint32, at uint64) {
 	for coll, updates := range changes.updates(w.follows) {
 		c := w.collections[coll]
 		if c.load != nil {
-			c.load.postpone(updates, at)
+			c.load.postpone(updates, at, w.indexLimit())
 		}
 		if c.current == nil {
 			continue
 		}
-		c.current.apply(updates, at)
+		c.current.apply(updates, at, w.indexLimit())
 		w.measure(c)
 		if c.wasteful() && now.Sub(c.queried) > idleAfter { // no query will renew it
 			w.evict(c)
@@ -189,13 +189,16 @@ func (w *Indexes) follows(coll uint32) bool {
 	return c.current != nil || c.load != nil
 }
 
-// measure counts the memory of a collection's index after it has changed.
+// indexLimit returns the most memory that one index may take.
+func (w *Indexes) indexLimit() int64 { return min(w.o.LimitBytes, maxIndexBytes) }
+
+// measure counts the memory of a collection's index after it has changed, and evicts an index that is too large.
 func (w *Indexes) measure(c *collection) {
 	bytes := c.current.bytes()
 	w.used += bytes - c.bytes
 	c.bytes = bytes
 	c.garbage = c.current.garbage
-	if bytes > maxIndexBytes {
+	if bytes > w.indexLimit() {
 		w.evict(c)
 	}
 }

@@ -274,3 +274,50 @@ func TestTheLargestMetadata(t *testing.T) {
 		}
 	}
 }
+
+// putDense stores documents whose metadata takes about twenty times its size in an index.
+func putDense(db *database, n int) {
+	for i := range n {
+		metadata := []byte(`{`)
+		for field := 1000; field < 2000; field++ {
+			metadata = fmt.Appendf(metadata, `"%d-%d":1,`, i, field)
+		}
+		db.put(1, snippet.Document{ID: fmt.Sprint("dense", i), Metadata: append(metadata, `"z":1}`...)}, 0, 1)
+	}
+}
+
+func TestACommitDoesNotGrowAnIndexFarAboveItsLimit(t *testing.T) {
+	const limit = 1 << 20
+	db := newDatabase(t, limit)
+	fill(db, 1, 5)
+	before := db.loaded(1)
+	x := db.collections[1].current
+	db.commit(func() { putDense(db, 50) })
+	if x.bytes() > 2*limit || db.Has(1) {
+		t.Errorf("the index has grown to %d bytes; it is kept: %v", x.bytes(), db.Has(1))
+	}
+	if n := documents(t, before); n != 5 {
+		t.Errorf("an earlier view has %d documents, want 5", n)
+	}
+}
+
+func TestCommitsDuringALoadStayWithinTheLimit(t *testing.T) {
+	const limit = 1 << 20
+	// The backlog is applied under the lock, is applied without it, or is itself above the limit.
+	for _, n := range []int{20, 50, 200} {
+		db := newDatabase(t, limit)
+		fill(db, 1, 5)
+		db.state.reading = func() {
+			db.commit(func() { putDense(db, n) })
+			if l := db.collections[1].load; l.backlog != nil && l.backlogBytes > limit {
+				t.Errorf("%d documents: the backlog has %d bytes", n, l.backlogBytes)
+			}
+		}
+		if db.loaded(1) != nil || db.Stats().Bytes != 0 {
+			t.Errorf("%d documents: there is an index of %d bytes", n, db.Stats().Bytes)
+		}
+		if reached := db.collections[1].shortfall.indexBytes; reached > 2*limit {
+			t.Errorf("%d documents: the index has grown to %d bytes", n, reached)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package docindex
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -35,7 +36,7 @@ var (
 	errBacklog   = errors.New("the collection changes faster than the index is loaded")
 )
 
-// maxBacklogBytes bounds the updates that wait for the end of a load.
+// maxBacklogBytes bounds the updates that wait for the end of a load. So does the limit of an index, if it is lower.
 const maxBacklogBytes = 256 << 20
 
 // load builds the index of a collection from a view, and then applies the commits that came after the view. Indexes.mu
@@ -59,7 +60,7 @@ type postponedCommit struct {
 	at      uint64
 }
 
-func (l *load) postpone(updates []update, at uint64) {
+func (l *load) postpone(updates []update, at uint64, limitBytes int64) {
 	const bytesPerUpdate = 300
 	if !l.started || l.err != nil {
 		return
@@ -70,7 +71,7 @@ func (l *load) postpone(updates []update, at uint64) {
 		l.backlogBytes += bytesPerUpdate + len(u.document.Title) + len(u.document.Metadata) +
 			8*(len(u.added)+len(u.removed))
 	}
-	if l.backlogBytes > maxBacklogBytes {
+	if int64(l.backlogBytes) > min(limitBytes, maxBacklogBytes) {
 		l.cancel(errBacklog)
 	}
 }
@@ -166,7 +167,7 @@ func (w *Indexes) reserve(l *load, bytes int64) error {
 	}
 	w.used += bytes - l.bytes
 	l.bytes = bytes
-	if bytes > min(w.o.LimitBytes, maxIndexBytes) {
+	if bytes > w.indexLimit() {
 		return errNoRoom
 	}
 	if !w.makeRoom(w.o.Now().Add(-idleAfter)) {
@@ -189,13 +190,14 @@ func (w *Indexes) catchUp(l *load, x *index) error {
 		}
 		w.mu.Lock()
 		backlog := l.backlog
+		limit := w.indexLimit()
 		// A cancelled load has lost updates, and must not be installed. It ends in the next round, at reserve.
 		last := l.backlogBytes <= lockedUpdatesBytes && l.err == nil
 		l.backlog = nil
 		l.backlogBytes = 0
 		if last {
 			// The rest is applied under the lock, so that no commit comes between it and the installation.
-			x.replay(backlog)
+			x.replay(backlog, limit)
 			w.used -= l.bytes // measure counts the index from here on
 			l.of.load = nil
 			l.of.current = x
@@ -205,15 +207,18 @@ func (w *Indexes) catchUp(l *load, x *index) error {
 			return nil
 		}
 		w.mu.Unlock()
-		x.replay(backlog)
+		x.replay(backlog, limit)
+		if x.bytes() > limit { // it lacks updates, so it must go even if the limit has risen since
+			return cmp.Or(w.reserve(l, x.bytes()), errNoRoom)
+		}
 	}
 }
 
-// replay applies those commits of a backlog that the index was not loaded with.
-func (x *index) replay(backlog []postponedCommit) {
+// replay applies those commits of a backlog that the index was not loaded with. limitBytes is as for apply.
+func (x *index) replay(backlog []postponedCommit, limitBytes int64) {
 	for _, p := range backlog {
 		if p.at > x.since {
-			x.apply(p.updates, p.at)
+			x.apply(p.updates, p.at, limitBytes)
 		}
 	}
 }
