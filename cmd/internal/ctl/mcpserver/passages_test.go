@@ -72,3 +72,14 @@ func TestLargeMetadataDoesNotFillAModelsContext(t *testing.T) {
 		}
 	}
 }
+
+func TestRememberDoesNotReturnLargeMetadata(t *testing.T) {
+	m := newMemoryTest(t)
+	a := m.agent()
+	metadata := toolInput{"log": strings.Repeat("x", 100_000), "tool": "grep"}
+	const note = "only its short fields"
+	a.stores(toolInput{"id": "crane", "text": "The log of the crane.", "metadata": metadata})
+	a.stores(toolInput{"id": "crane", "text": "The crane is red."}, `"lost":{"metadata":{"tool":"grep"}}`, note)
+	a.stores(toolInput{"id": "ship", "text": "The log of the ship.", "metadata": metadata})
+	a.stores(toolInput{"replaces": []string{"ship"}, "text": "The ship is blue."}, `"inherited":{"tool":"grep"}`, note)
+}

@@ -113,11 +113,12 @@ func lacksKeepPermanent(err error) bool {
 func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
 	out := &rememberOutput{
 		ID: r.ID, Owner: m.shownOwner(r.Owner), Status: r.Status, Expires: shownExpiry(r.ExpiresAt),
-		Replaced: r.Replaced, Returning: r.Returning, Inherited: r.Inherited,
+		Replaced: r.Replaced, Returning: r.Returning,
 	}
+	out.Inherited = out.shownMetadata("inherited", r.Inherited)
 	if lost := r.Lost; lost != nil {
 		out.Lost = &lostParts{
-			Title: lost.Title, Metadata: lost.Metadata, Expires: shownExpiry(lost.ExpiresAt),
+			Title: lost.Title, Metadata: out.shownMetadata("lost", lost.Metadata), Expires: shownExpiry(lost.ExpiresAt),
 			Passages: lost.SnippetCount,
 		}
 	}
@@ -126,6 +127,19 @@ func (m *memories) remembered(r *wire.RememberResult) *rememberOutput {
 	}
 	out.note(strings.Join(r.Notes, "; "))
 	return out
+}
+
+// shownMetadata returns the metadata for a field of the result. It shortens large metadata, and notes that.
+func (out *rememberOutput) shownMetadata(field string, raw json.RawMessage) json.RawMessage {
+	if len(raw) <= maxShownMetadata {
+		return raw
+	}
+	var metadata map[string]json.RawMessage
+	_ = json.Unmarshal(raw, &metadata) // the node has checked that it is an object
+	keepShortFields(metadata)
+	out.note(fmt.Sprintf("the %s metadata has %d bytes, so this result shows only its short fields", field, len(raw)))
+	short, _ := json.Marshal(metadata) // it was valid JSON
+	return short
 }
 
 // explainWriteError extends the error of a write with advice that a model can follow.
