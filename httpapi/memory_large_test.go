@@ -140,6 +140,26 @@ func TestLaterPagesOfAMultiGetGatherFewLargeDocuments(t *testing.T) {
 	}
 }
 
+// A request that has timed out is repeated from its first point, and would otherwise never get to its last.
+func TestARepeatedChangeSkipsLargePayloadsThatAreDone(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n.putLargestPoints(t, 4)
+	written := 0
+	n.onPropose = func(_ context.Context, c *command.Command) error {
+		written += len(c.GetBatch().GetMutations()) + len(c.GetMutation().GetPatchDocuments().GetDocuments())
+		return nil
+	}
+	for _, body := range []string{`{"filter":{},"payload":{"p":1}}`, `{"points":[0,1,2,3],"payload":{"q":{"r":1}}}`} {
+		written = 0
+		n.result(t, "POST", pointsPath+"/payload", body)
+		first := written
+		n.result(t, "POST", pointsPath+"/payload", body)
+		if again := written - first; first != 4 || again > 2 {
+			t.Errorf("%s has written %d points, and %d when it was repeated", body, first, again)
+		}
+	}
+}
+
 func TestACountRefusesGroupsWithTooLongValues(t *testing.T) {
 	n := startNode(t, nil)
 	n.putLargestPoints(t, snippet.MaxLargeGroupBytes/snippet.MaxMetadataBytes+2)

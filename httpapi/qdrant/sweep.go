@@ -23,6 +23,8 @@ import (
 type change struct {
 	// edit returns the operations for one point.
 	edit func(ctx context.Context, rd *reader, p *point) (edit, error)
+	// isDone, if not nil, reports whether the edit would leave a point as it is.
+	isDone func(p *point) bool
 	// bulk, if not nil, returns one mutation with the same effect on these documents. It stays small whatever their
 	// payloads, but it isn't atomic: it skips the documents that have changed since they were read.
 	bulk func(found []*command.FoundDocument) *command.Mutation
@@ -174,6 +176,13 @@ func (s *sweep) readPage(ctx context.Context, rd *reader, from pointID, size int
 		if len(out.found) == size || largeBytes >= bulkLargeBytes && !deletesByIDs {
 			out.next = &p.id
 			break
+		}
+		// Rewriting large payloads is slow. A request that is repeated after a timeout must get further than before, so
+		// it skips those that are done. It doesn't while it may still be atomic.
+		inBatches := s.changed || out.bytes > batchBytes
+		if inBatches && p.document.LargeBytes() > 0 && s.isDone != nil && s.isDone(p) {
+			delete(s.missing, p.id.document)
+			continue
 		}
 		e, err := s.edit(ctx, rd, p)
 		if err != nil {

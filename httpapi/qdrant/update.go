@@ -1,6 +1,7 @@
 package qdrant
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -71,11 +72,21 @@ func (r *Request) changePayloads(
 	ctx context.Context, s selector, patch []byte, next func(old jsontext.Value) []byte,
 ) error {
 	if patch == nil || !isPlainPatch(patch) {
-		return r.update(ctx, s, change{edit: func(ctx context.Context, rd *reader, p *point) (edit, error) {
-			return rd.payloadEdit(ctx, p, next(p.payload))
-		}})
+		return r.update(ctx, s, change{
+			isDone: func(p *point) bool {
+				payload, err := snippet.CanonicalMetadata("payload", next(p.payload))
+				return err == nil && bytes.Equal(payload, p.payload)
+			},
+			edit: func(ctx context.Context, rd *reader, p *point) (edit, error) {
+				return rd.payloadEdit(ctx, p, next(p.payload))
+			},
+		})
 	}
 	return r.update(ctx, s, change{
+		isDone: func(p *point) bool {
+			payload, err := snippet.MergeMetadata(p.payload, patch)
+			return err == nil && bytes.Equal(payload, p.payload)
+		},
 		edit: func(_ context.Context, rd *reader, p *point) (edit, error) {
 			payloadBytes := len(p.payload) + len(patch) // at most
 			if payloadBytes > snippet.MaxMetadataBytes {
