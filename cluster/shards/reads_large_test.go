@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -79,6 +81,13 @@ func TestASmallBatchChangesLargeMetadataInSeveralShards(t *testing.T) {
 	must(t, err)
 	if !r.GetOutcome().Applied() || r.GetItems()[1].GetDocument().GetId() != other {
 		t.Errorf("the result is %v: %s", r.GetOutcome(), r.GetDetail())
+	}
+	n.logMu.Lock()
+	defer n.logMu.Unlock()
+	for _, c := range n.commands {
+		if size := proto.Size(c); size > snippet.MaxCommandBytes {
+			t.Errorf("a command has %d bytes, which no leader proposes", size)
+		}
 	}
 }
 
