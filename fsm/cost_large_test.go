@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/fsm/command"
@@ -43,6 +45,26 @@ func TestTheCommandsOfEmbeddersRewriteLittleMetadata(t *testing.T) {
 	}
 	if left := m.collection("c").Embedded; left != 0 {
 		t.Errorf("%d vectors are left", left)
+	}
+}
+
+// If each patch counted as growth, a small node would refuse a batch that only keeps replacing a few kilobytes.
+func TestOnlyPatchesOfNewFieldsAddUp(t *testing.T) {
+	m := newCostMachine(t, 2)
+	m.must(putDoc("d"))
+	const patches, valueBytes = 200, 4 << 10
+	value := strings.Repeat("x", valueBytes)
+	memory := func(format string) int64 {
+		return m.cost(batchOf(forDocuments(patches, func(name string) *command.Mutation {
+			return patchDoc("d", "", fmt.Sprintf(format, name, value))
+		})...)).Memory
+	}
+	if same := memory(`{"state":{"step":%q,"text":%q}}`); same > command.StepMemory {
+		t.Errorf("patches of the same fields cost %d MiB", same/mib)
+	}
+	const written = valueBytes * patches * patches / 2
+	if growing := memory(`{"state":{%q:%q}}`); growing < storage.CommitCopies*written {
+		t.Errorf("patches of new fields cost %d MiB, and write %d MiB", growing/mib, written/mib)
 	}
 }
 

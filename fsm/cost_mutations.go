@@ -26,6 +26,9 @@ type documentSize struct {
 	metadataBytes int
 	fields        int // the rows of the field index
 	snippets      int
+	// patches is the merge of the command's latest patches, and unpatchedBytes is metadataBytes before them.
+	patches        []byte
+	unpatchedBytes int
 	// unread is the stored document, without its metadata, until readSnippets has added its snippets to the fields
 	// below.
 	unread *snippet.Document
@@ -447,11 +450,27 @@ func (e *estimate) mergeMetadata(d *documentSize, patch []byte) {
 	// A patch with a few values changes a few rows, unless it replaces an object or a list. So all rows count.
 	e.addRows(d, d.fields)
 	e.metadataBytes += d.metadataBytes
-	d.metadataBytes = min(d.metadataBytes+len(patch), snippet.MaxMetadataBytes)
+	d.addPatch(patch)
 	d.fields = min(d.fields+countFields(patch), snippet.MaxFieldKeys)
 	e.addRows(d, countFields(patch))
 	e.metadataBytes += d.metadataBytes
 	e.mergedBytes += d.metadataBytes
+}
+
+// addPatch counts what a patch may add to the metadata. It merges the patches of a batch, so that a field counts only
+// once however often it is replaced.
+func (d *documentSize) addPatch(patch []byte) {
+	var merged []byte
+	// Other writes wait for the estimate, so it merges nothing into large patches.
+	if len(d.patches) > 0 && len(d.patches) <= snippet.OldMetadataBytes {
+		merged, _ = snippet.MergeMetadata(d.patches, patch) // after an error, the patch counts in full
+	}
+	if len(merged) == 0 {
+		d.unpatchedBytes = d.metadataBytes
+		merged = patch
+	}
+	d.patches = merged
+	d.metadataBytes = min(d.unpatchedBytes+len(merged), snippet.MaxMetadataBytes)
 }
 
 func (e *estimate) patchSnippet(in *command.PatchSnippet) {
