@@ -102,6 +102,36 @@ func requestManyLargeDocuments(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
 }
 
+func TestADividedDeletionOfLargeMetadataSaysThatMoreIsLeft(t *testing.T) {
+	const documents, listed = 70, 64
+	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	byIDs := "?"
+	for i := range documents {
+		byIDs += fmt.Sprintf("id=d%02d&", i)
+	}
+	body := fmt.Sprintf(`{"content":"a","owner":{"type":"user","id":"ana"},"metadata":{"a":%q}}`,
+		strings.Repeat("x", snippet.MaxMetadataBytes-8))
+	put := func(documents int) {
+		for i := range documents {
+			n.want(t, 201, nil, "PUT", fmt.Sprintf("%s/docs/d%02d", notesPath, i), body)
+		}
+	}
+	remove := func(query string, deleted int, more bool) {
+		t.Helper()
+		var r wire.DeleteDocumentsResult
+		n.want(t, 200, &r, "DELETE", notesPath+"/docs"+query, "")
+		if r.Deleted != deleted || r.More != more {
+			t.Fatalf("%.30s: the result is %+v, want %d deleted and more: %v", query, r, deleted, more)
+		}
+	}
+	put(documents)
+	n.refuseMoreThanAStep()
+	remove("?owner_type=user&owner_id=ana", listed, true)
+	put(listed)
+	remove(byIDs, listed, true)
+	remove(byIDs, documents-listed, false)
+}
+
 func TestASearchWhoseMetadataNeverFitsIsRefusedAtOnce(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 16 << 20
