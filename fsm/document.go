@@ -423,9 +423,13 @@ func (c *change) mergeMetadata(d *snippet.Document, patch []byte) (err error) {
 	// Don't use the error's text: encoding/json may change it with a release of Go, and
 	// results must be the same on all nodes.
 	if err != nil || len(d.Metadata) > c.maxMetadataBytes() {
+		which := ""
+		if c.sys.level >= command.LargeMetadataLevel { // the caller of a change by filter can't tell otherwise
+			which = " for document " + snippet.QuoteDocument(d.ID)
+		}
 		return refuse(command.Outcome_INVALID,
-			"the metadata patch does not give metadata within the limits of %d bytes and %d levels",
-			c.maxMetadataBytes(), snippet.MaxMetadataDepth)
+			"the metadata patch does not give metadata within the limits of %d bytes and %d levels%s",
+			c.maxMetadataBytes(), snippet.MaxMetadataDepth, which)
 	}
 	return nil
 }

@@ -31,7 +31,8 @@ func TestTheLimitOfMetadataDependsOnTheLevel(t *testing.T) {
 		},
 		{
 			command.LargeMetadataLevel, 1 << 20, "metadata may have at most 1048576 bytes, it has 1048577",
-			"the metadata patch does not give metadata within the limits of 1048576 bytes and 16 levels",
+			`the metadata patch does not give metadata within the limits of 1048576 bytes and 16 levels ` +
+				`for document "d"`,
 		},
 	} {
 		refused := func(mu *command.Mutation, outcome command.Outcome, detail string) {
