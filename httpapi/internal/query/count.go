@@ -57,30 +57,39 @@ func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.L
 //
 // It is a partitioned hash aggregation: if the groups take too much memory, the values are split by their hash, and
 // each partition is counted in a pass of its own. A value is in the same partition in all shards, so the result is
-// exact, which a merge of each shard's most frequent values would not be.
+// exact, which a merge of each shard's most frequent values would not be. It is inexact if the time that
+// is left may not be enough for another pass.
 func MostFrequent(
 	ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string, limit int,
 ) (best *snippet.Count, exact bool, err error) {
 	best = &snippet.Count{}
 	part := snippet.Partition{}
+	deadline, _ := ctx.Deadline()
+	var longestPass time.Duration
 	for part.Number < 1<<part.Bits {
 		q.Partition = new(part)
+		began := time.Now()
 		count, exact, err := Count(ctx, v, coll, q, field)
 		if err != nil {
 			return nil, false, err
 		}
-		if count.TooManyGroups() {
+		// A pass with the filter index can't stop early, so it must not begin too late.
+		longestPass = max(longestPass, time.Since(began))
+		late := time.Until(deadline) < 2*longestPass
+		if count.TooManyGroups() && !late {
 			// The remaining partitions are about as large as this one, so they are all halved.
 			part.Bits++
 			part.Number *= 2
 			continue
 		}
-		count.Partition = nil // so that count accepts the groups of earlier partitions
+		isLast := part.Number+1 == 1<<part.Bits && !count.TooManyGroups()
+		documents := max(count.Documents, best.Documents) // a pass that has stopped early has seen only some
+		count.Partition = nil                             // so that count accepts the groups of earlier partitions
 		count.Merge(0, best.Groups())
 		groups := count.Groups()
 		best = &snippet.Count{}
-		best.Merge(count.Documents, groups[:min(len(groups), limit)])
-		if !exact || best.TooLarge() {
+		best.Merge(documents, groups[:min(len(groups), limit)])
+		if !exact || best.TooLarge() || late && !isLast {
 			return best, false, nil
 		}
 		part.Number++
