@@ -11,6 +11,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // decodedBytes estimates the memory that package facts takes for metadata, which it decodes into maps. Many small
@@ -36,7 +37,10 @@ func rememberFact(c *call) (_ *reply, err error) {
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
 	}
-	if _, err := c.write.Build.Metadata(in.Metadata); err != nil {
+	if stored, err := c.write.Build.Metadata(in.Metadata); err != nil {
+		if stored == nil && len(in.Metadata) > snippet.MaxMetadataBytes { // err has the higher limit of a document
+			err = apierr.New(wire.CodeInvalidField, "metadata", "%v", facts.ErrLargeMetadata)
+		}
 		return nil, err
 	}
 	if err := c.account.Charge(c.ctx(), "metadata", decodedBytes(in.Metadata)); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -47,7 +48,6 @@ func TestEveryWriteTakesTheLargestMetadata(t *testing.T) {
 	for _, id := range []string{"posted", "batch", "imported", "uploaded", "patched", "escaped"} {
 		n.wantMetadata(t, "c", id, largest)
 	}
-	n.remember(t, `{"text":"A fact.","metadata":`+metadataOfSize("v", snippet.MaxMetadataBytes-200)+`}`)
 
 	n.want(t, 422, nil, "PUT", c+"/docs/a", `{"metadata":`+metadataOfSize("v", snippet.MaxMetadataBytes+1)+`}`)
 	grown := n.want(t, 422, nil, "PATCH", c+"/docs/patched", `{"metadata":{"w":1}}`)
@@ -59,6 +59,32 @@ func TestEveryWriteTakesTheLargestMetadata(t *testing.T) {
 	if !bytes.Contains(refused.body, []byte("point_indexes may have at most 65536 bytes")) {
 		t.Errorf("got %s", refused.body)
 	}
+}
+
+func TestTheLargestFactCanBeReplaced(t *testing.T) {
+	t.Parallel()
+	const most = 1016 << 10
+	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	const path = "/v1/collections/c/remember"
+	remember := func(status int, body string) []byte {
+		t.Helper()
+		a := n.do(t, "POST", path, body)
+		if a.status/100 != status/100 {
+			t.Errorf("%.60s: %d %.200s", body, a.status, a.body)
+		}
+		return a.body
+	}
+	for _, size := range []int{most + 1, snippet.MaxMetadataBytes - 100, snippet.MaxMetadataBytes, 1<<20 + 1} {
+		refusal := remember(422, `{"text":"Too large.","metadata":`+metadataOfSize("v", size)+`}`)
+		if !bytes.Contains(refusal, []byte("of a fact may have at most 1040384 bytes")) {
+			t.Errorf("%d bytes: %.200s", size, refusal)
+		}
+	}
+	remember(200, `{"id":"a","text":"First.","metadata":`+metadataOfSize("v", most)+`}`)
+	remember(200, `{"id":"a","text":"Second.","replaces":["a"]}`)
+	longestID := strings.Repeat(`"`, snippet.MaxIDBytes)
+	remember(200, fmt.Sprintf(`{"id":%q,"text":"Third.","replaces":["a"],"days":1}`, longestID))
+	remember(422, fmt.Sprintf(`{"text":"It inherits too much.","replaces":[%q],"tags":["t"]}`, longestID))
 }
 
 func TestQdrantTakesTheLargestPayload(t *testing.T) {

@@ -346,6 +346,9 @@ func (r *rememberCall) put(ctx context.Context, v *version) (wire.Operation, err
 		notGiven := v.fields.without(r.fields.names()...)
 		return unlink(v.stored, v.fields.without(notGiven.names()...)), nil
 	}
+	if err := v.fields.checkSize(); err != nil {
+		return wire.Operation{}, err
+	}
 	metadata, _ := fields{hashField: r.hashes.composed}.merge(v.fields)
 	op := wire.Operation{Op: wire.OpPutDoc, ID: v.id, IfAbsent: true}
 	if v.stored != nil {

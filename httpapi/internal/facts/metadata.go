@@ -41,6 +41,27 @@ var (
 	fileFields = []string{"path", "format", "converted_from", snippet.FileFormatField}
 )
 
+// MaxMetadataBytes bounds a fact's metadata without the reserved fields. It leaves room for them, so that a fact that
+// was accepted can be replaced. They have up to three ids, in which an escape may take six bytes.
+const MaxMetadataBytes = snippet.MaxMetadataBytes - 8<<10
+
+// ErrLargeMetadata refuses metadata above MaxMetadataBytes.
+var ErrLargeMetadata = invalid("metadata",
+	"of a fact may have at most %d bytes, including its tags and the fields that it inherits", MaxMetadataBytes)
+
+// checkSize refuses fields that exceed MaxMetadataBytes as they are stored.
+func (f fields) checkSize() error {
+	encoded := encode(f)
+	if len(encoded) <= snippet.OldMetadataBytes { // it fits even with the longer escapes of the stored form
+		return nil
+	}
+	// The fields come from valid metadata, so an error means that they exceed the limits of any document.
+	if stored, err := snippet.CanonicalMetadata("metadata", encoded); err != nil || len(stored) > MaxMetadataBytes {
+		return ErrLargeMetadata
+	}
+	return nil
+}
+
 // fields is decoded metadata. Its numbers are json.Numbers, which keep their digits.
 type fields map[string]any
 
