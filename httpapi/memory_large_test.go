@@ -205,3 +205,32 @@ func TestACountRefusesGroupsWithTooLongValues(t *testing.T) {
 		t.Errorf("there are %d groups", len(count.Groups))
 	}
 }
+
+// Each hit repeats the metadata of its document, so one document is enough for a huge response.
+func TestASearchWithTooMuchLargeMetadataIsRefused(t *testing.T) {
+	const snippets = 65
+	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n.want(t, 201, nil, "PUT", pointsAsDocuments+"/docs/d", fmt.Sprintf(
+		`{"owner":{"type":"user","id":"ana"},"snippets":[%s],"metadata":{"k":1,"pad":%q}}`,
+		joined(`{"content":"apple $i","vector":[1,1]}`, snippets), strings.Repeat("x", snippet.MaxMetadataBytes-100)))
+	for _, c := range []struct {
+		path, body string
+		status     int
+	}{
+		{pointsAsDocuments + "/search", `{"text":"apple","limit":1000}`, 422},
+		{pointsAsDocuments + "/search", `{"text":"apple","limit":1000,"group_by":"document"}`, 200},
+		{pointsAsDocuments + "/search", `{"text":"apple","limit":100,"offset":63}`, 200},
+		{pointsAsDocuments + "/recall", `{"text":"apple","limit":1000,"all_snippets":true}`, 422},
+		{pointsAsDocuments + "/recall", `{"text":"apple","limit":2,"all_snippets":true}`, 200},
+		{pointsPath + "/query", `{"query":[1,1],"limit":1000,"with_payload":true}`, 400},
+		{pointsPath + "/query", `{"query":[0,0],"limit":1000,"with_payload":true}`, 400},
+		{pointsPath + "/query", `{"limit":1000,"with_payload":true}`, 400},
+		{pointsPath + "/query", `{"limit":1000,"with_payload":["metadata.k"]}`, 200},
+		{pointsPath + "/query", `{"limit":1000}`, 200},
+	} {
+		a := n.do(t, "POST", c.path, c.body)
+		if a.status != c.status || a.status != 200 && !strings.Contains(string(a.body), "large metadata: lower") {
+			t.Errorf("%s %s: %d with %d bytes: %.200s", c.path, c.body, a.status, len(a.body), a.body)
+		}
+	}
+}

@@ -27,6 +27,17 @@ type parts struct {
 	include bool
 }
 
+// largeBytes returns how much a response shows of a point's payload if that is large, and otherwise 0.
+func (w parts) largeBytes(p *point) int {
+	if !w.payload || p.document.LargeBytes() == 0 {
+		return 0
+	}
+	if w.paths == nil {
+		return p.document.LargeBytes()
+	}
+	return min(p.document.LargeBytes(), len(w.paths.apply(nil, p.payload, w.include)))
+}
+
 // parse returns the parts. payload is the default of with_payload.
 func (w *withParts) parse(ctx context.Context, coll *snippet.Collection, payload bool) (out parts, err error) {
 	vector := w.Vector

@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -230,13 +231,21 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 	if err != nil {
 		return err
 	}
+	hits = hits[min(s.offset, len(hits)):]
+	largeBytes := 0
+	for _, h := range hits {
+		largeBytes += h.largeBytes
+	}
+	if err := query.CheckShownBytes(largeBytes); err != nil {
+		return err
+	}
 	if isQuery {
 		r.text(`{"points":`)
 		defer r.text("}")
 	}
 	return r.writePoints(ctx, rd, s.with, func(write func(*point, []byte) error) error {
 		var more []byte
-		for some := range slices.Chunk(hits[min(s.offset, len(hits)):], pointsAtOnce) {
+		for some := range slices.Chunk(hits, pointsAtOnce) {
 			used := rows.Used()
 			loaded, err := rd.load(ctx, some)
 			if err != nil {

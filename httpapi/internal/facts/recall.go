@@ -26,8 +26,8 @@ type recallCall struct {
 	conditions conditions
 	limit      int
 	out        *wire.RecallResult
-	// bytes is the size of out.Facts.
-	bytes int
+	// bytes is the size of out.Facts, and largeBytes that of their large metadata.
+	bytes, largeBytes int
 }
 
 // Recall searches or lists the current facts, or with History all versions.
@@ -55,6 +55,10 @@ func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallRe
 		err = invalid("cursor", "continues a list, which has no text; for more matches, raise the limit")
 	default:
 		err = r.search(ctx)
+		if err == nil && r.isCutByLargeMetadata() { // a search has no cursor that would lead to the other matches
+			err = invalid("limit", "gives facts that exceed %d MiB because of large metadata: lower it to %d",
+				maxResultBytes>>20, len(r.out.Facts))
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -63,6 +67,11 @@ func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallRe
 }
 
 func (r *recallCall) isFull() bool { return len(r.out.Facts) >= r.limit || r.bytes >= maxResultBytes }
+
+// isCutByLargeMetadata reports whether the result lacks facts for which it would have room without large metadata.
+func (r *recallCall) isCutByLargeMetadata() bool {
+	return r.out.More && len(r.out.Facts) < r.limit && r.bytes-r.largeBytes < maxResultBytes
+}
 
 // excludes reports whether a document is left out of the result.
 func (r *recallCall) excludes(doc document) bool {
@@ -81,6 +90,9 @@ func (r *recallCall) add(ctx context.Context, doc *document, f wire.Fact) (err e
 		}
 	}
 	r.bytes += Size(&f)
+	if len(doc.Metadata) > snippet.OldMetadataBytes {
+		r.largeBytes += len(f.Metadata)
+	}
 	r.out.Facts = append(r.out.Facts, f)
 	return err
 }

@@ -46,6 +46,9 @@ func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte
 		return Result{}, err
 	}
 	result, err := s.Search(ctx, r, q)
+	if err == nil && result.Found != nil {
+		err = query.CheckShownHits(result.Found.Hits)
+	}
 	return Result{result, q.Mode}, err
 }
 
