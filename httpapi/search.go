@@ -33,7 +33,7 @@ func searchSnippets(c *call) (*reply, error) {
 	if result.Found == nil {
 		return nil, query.NoCollection(c.collection)
 	}
-	if err := query.CheckShownHits(result.Found.Hits); err != nil {
+	if err := snippet.CheckLargeHits(result.Found.Hits); err != nil {
 		return nil, err
 	}
 	if len(result.Found.Hits) == 0 && in.Mode == "" && in.Offset == 0 && len(q.Vector) == 0 {

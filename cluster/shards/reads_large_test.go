@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,7 +13,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -118,4 +121,19 @@ type sharedMeter struct{ bytes atomic.Int64 }
 func (m *sharedMeter) Charge(_ context.Context, bytes int) error {
 	m.bytes.Add(int64(bytes))
 	return nil
+}
+
+// hugeHits is a search whose hits repeat more large metadata than an RPC can carry.
+type hugeHits struct{ LocalSearch }
+
+func (hugeHits) Fetch(context.Context, []rank.Scored) ([]snippet.Hit, error) {
+	hit := snippet.Hit{Document: snippet.Document{ID: "d", Metadata: make([]byte, snippet.MaxMetadataBytes)}}
+	return slices.Repeat([]snippet.Hit{hit}, 64), nil
+}
+
+func TestAShardRefusesHitsWithTooMuchLargeMetadata(t *testing.T) {
+	_, err := runPeerStep(t.Context(), hugeHits{}, &searchrpc.Request{Step: searchrpc.StepFetch})
+	if forClient := searchrpc.ErrorOf(err); forClient == nil || forClient.Field.Field != "limit" {
+		t.Errorf("the error is %v, want advice about the limit", err)
+	}
 }

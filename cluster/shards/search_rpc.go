@@ -61,6 +61,10 @@ func runPeerStep(ctx context.Context, search LocalSearch, request *searchrpc.Req
 	if err != nil {
 		return nil, err
 	}
+	// The RPC would fail as if this node were down, and without advice.
+	if err := snippet.CheckLargeHits(response.Result.Hits); err != nil {
+		return nil, err
+	}
 	if err := snippet.MeterOf(ctx).Charge(ctx, repeatedMetadata(response.Result.Hits)); err != nil {
 		return nil, err
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -236,7 +235,7 @@ func (r *Request) writeSearch(ctx context.Context, rd *reader, in *searchInput, 
 	for _, h := range hits {
 		largeBytes += h.largeBytes
 	}
-	if err := query.CheckShownBytes(largeBytes); err != nil {
+	if err := snippet.CheckLargeHitBytes(largeBytes); err != nil {
 		return err
 	}
 	if isQuery {

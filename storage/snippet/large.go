@@ -27,3 +27,25 @@ func MetadataDigest(metadata []byte) []byte {
 	hash := sha256.Sum256(metadata)
 	return hash[:]
 }
+
+// maxLargeHitBytes bounds the large metadata in the response of a search. The memory of a search doesn't bound it,
+// because the hits in a document share its metadata, and the response repeats it for each. It leaves room for the rest
+// of the hits in an RPC between shards, which may have 64 MiB.
+const maxLargeHitBytes = 60 << 20
+
+// CheckLargeHits returns a *FieldError if hits have too much large metadata for one response.
+func CheckLargeHits(hits []Hit) error {
+	bytes := 0
+	for i := range hits {
+		bytes += hits[i].Document.LargeBytes()
+	}
+	return CheckLargeHitBytes(bytes)
+}
+
+// CheckLargeHitBytes is CheckLargeHits for a caller that has added up the large metadata of its hits.
+func CheckLargeHitBytes(bytes int) error {
+	if bytes <= maxLargeHitBytes {
+		return nil
+	}
+	return fieldErrorf("limit", "gives hits with more than %d MiB of large metadata: lower it", maxLargeHitBytes>>20)
+}

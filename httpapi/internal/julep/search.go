@@ -47,7 +47,7 @@ func Search(ctx context.Context, s *query.Searcher, r query.Request, body []byte
 	}
 	result, err := s.Search(ctx, r, q)
 	if err == nil && result.Found != nil {
-		err = query.CheckShownHits(result.Found.Hits)
+		err = snippet.CheckLargeHits(result.Found.Hits)
 	}
 	return Result{result, q.Mode}, err
 }
