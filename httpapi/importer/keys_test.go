@@ -46,7 +46,7 @@ func TestLargeMetadataIsImportedLikeSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := strings.ReplaceAll(describe(source), long, "…"); !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %.200s, want %s; the notes are %s", c.name, got, c.want, source.Notes)
+			t.Errorf("%s: got %.200s, want %s; the notes are %v", c.name, got, c.want, source.Notes)
 		}
 	}
 }
