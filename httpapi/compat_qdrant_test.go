@@ -498,7 +498,7 @@ func TestQdrantNamesThePointWhosePayloadIsTooLarge(t *testing.T) {
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)
 	n.result(t, "PUT", pointsPath, manyPoints(1, 1))
-	large := `{"filter":{},"payload":{"%s":"` + strings.Repeat("x", 40_000) + `"}}`
+	large := `{"filter":{},"payload":{"%s":"` + strings.Repeat("x", snippet.MaxMetadataBytes*2/3) + `"}}`
 	n.result(t, "POST", pointsPath+"/payload", fmt.Sprintf(large, "a"))
 	n.wantRefusal(t, 400, "payload of point 0", "POST", pointsPath+"/payload", fmt.Sprintf(large, "b"))
 }

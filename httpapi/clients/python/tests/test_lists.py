@@ -109,7 +109,7 @@ def test_the_fields_of_a_hit_are_json(notes: Any) -> None:
 
 def test_a_write_by_filter_that_fails_halfway_says_so(notes: Any) -> None:
     fill(notes, 1000)
-    notes.put("last", "chat", metadata={"full": "x" * 65_500})  # the patch makes it too large
+    notes.put("last", "chat", metadata={"full": "x" * (2**20 - 36)})  # the patch makes it too large
     with pytest.raises(snipdb.Error, match="1000 documents were updated") as failed:
         notes.update_many({}, metadata={"more": "x" * 100})
     assert failed.value.outcome == "unknown"
