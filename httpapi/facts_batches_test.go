@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -136,7 +137,8 @@ func TestARetryFinishesALongHistoryWhicheverCommandHasFailed(t *testing.T) {
 func TestALateAttemptSparesAHistoryThatWasStoredAgain(t *testing.T) {
 	for name, call := range longCalls {
 		t.Run(name, func(t *testing.T) {
-			n := startNode(t, nil)
+			// The first attempt's deadline must cover its pause, which has a whole retry and a new history.
+			n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
 			var left atomic.Int32
 			var key []string
 			pause := func() error {
