@@ -118,10 +118,13 @@ func (p *purge) indexes() error {
 // awaitOldViews waits for the views that may still see a deleted row. A compaction keeps such rows.
 func (p *purge) awaitOldViews() error {
 	newest := p.n.db.GetLatestSequenceNumber()
-	return p.await("reads and exports that began before the purge", func() bool {
+	return p.await(func() (what string) {
 		p.ReleaseViews()
 		oldest := p.property("oldest-snapshot-sequence")
-		return oldest == 0 || oldest >= newest // 0 means that no view is open
+		if oldest == 0 || oldest >= newest { // 0 means that no view is open
+			return ""
+		}
+		return "reads and exports that began before the purge"
 	})
 }
 
@@ -178,13 +181,7 @@ func (p *purge) awaitDeletion(paths []string) error {
 	if err := p.n.db.EnableFileDeletions(false); err != nil {
 		return err
 	}
-	for _, path := range paths {
-		what := "the deletion of the database's old file " + filepath.Base(path)
-		if err := p.await(what, func() bool { return isGone(path) }); err != nil {
-			return err
-		}
-	}
-	return nil
+	return p.awaitGone("the deletion of the database's old file", paths)
 }
 
 // usesAny reports whether one of the files is a table file of the current version. Blob files follow their tables.
@@ -249,12 +246,25 @@ func (p *purge) awaitFormerDatabases() error {
 		return err
 	}
 	former = slices.DeleteFunc(former, func(path string) bool { return path == p.dir })
-	return p.await("the readers of a replaced database", func() bool { return allGone(former) })
+	return p.awaitGone("the readers of the replaced database", former)
 }
 
-// await polls done until it returns true.
-func (p *purge) await(what string, done func() bool) error {
-	for deadline := time.Now().Add(purgeWait); !done(); {
+// awaitGone waits until none of the paths exists. Its messages append the name of a remaining one to what.
+func (p *purge) awaitGone(what string, paths []string) error {
+	return p.await(func() string {
+		for _, path := range paths {
+			if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+				return what + " " + filepath.Base(path)
+			}
+		}
+		return ""
+	})
+}
+
+// await polls pending, which says what the purge is waiting for, until it returns "".
+func (p *purge) await(pending func() (what string)) error {
+	deadline := time.Now().Add(purgeWait)
+	for what := pending(); what != ""; what = pending() {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("waited %v for %s: restart the node, and purge again", purgeWait, what)
 		}
@@ -278,13 +288,4 @@ func matching(dir, pattern string) (paths []string, err error) {
 		}
 	}
 	return paths, err
-}
-
-func allGone(paths []string) bool {
-	return !slices.ContainsFunc(paths, func(path string) bool { return !isGone(path) })
-}
-
-func isGone(path string) bool {
-	_, err := os.Lstat(path)
-	return errors.Is(err, os.ErrNotExist)
 }
