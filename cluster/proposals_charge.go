@@ -129,13 +129,17 @@ func (p *proposals) awaitInherited(ctx context.Context) error {
 
 // addCost decides what becomes of a proposal, and adds its cost to that of the entry if it joins the entry.
 func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *proposal) verdict {
-	cost, err := p.costs.Estimate(ctx, pr.command, pr.ms)
+	limit := failpoint.Value(failpoint.EntryMemory, p.costs.MemoryLimit)
+	ceiling := limit
+	if pr.divisible {
+		ceiling = command.StepMemory
+	}
+	cost, err := p.costs.Estimate(command.WithMemoryCeiling(ctx, ceiling), pr.command, pr.ms)
 	if err != nil {
 		// The state machine meets the same fault, and knows how to deal with a damaged database.
 		p.log.Warn("proposing a command without knowing its cost", "error", err)
 		return verdict{instruction: joinEntry}
 	}
-	limit := failpoint.Value(failpoint.EntryMemory, p.costs.MemoryLimit)
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
 	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
 	outweighsItsSize := cost.Work > sharedWork+sharedWorkPerByte*time.Duration(len(pr.encoded))
@@ -166,9 +170,9 @@ func isLight(cost command.Cost) bool {
 }
 
 func tooMuchMemory(needed, limit int64) error {
-	return &contract.CostError{Detail: fmt.Sprintf("this write would take about %d MiB of each node's memory for the "+
-		"data that it stores, rewrites, deletes or returns, and one write may take %d MiB. Divide the batch, or the "+
-		"document if it is a large one, or raise --memory-limit on all nodes", needed>>20+1, limit>>20)}
+	return &contract.CostError{Detail: fmt.Sprintf("this write would take about %d MiB or more of each node's memory "+
+		"for the data that it stores, rewrites, deletes or returns, and one write may take %d MiB. Divide the batch, "+
+		"or the document if it is a large one, or raise --memory-limit on all nodes", needed>>20+1, limit>>20)}
 }
 
 // withdraw removes the proposals with a verdict from those in flight, and returns the rest.

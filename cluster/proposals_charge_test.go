@@ -24,6 +24,8 @@ type chargingCluster struct {
 	// full says that the process has no room. roomChecks counts how often it was asked.
 	full       atomic.Bool
 	roomChecks atomic.Int64
+	// ceiling is the one with which the last put was estimated.
+	ceiling atomic.Int64
 }
 
 func newChargingCluster(t *testing.T) *chargingCluster {
@@ -31,7 +33,8 @@ func newChargingCluster(t *testing.T) *chargingCluster {
 	c.parts = func(_ string, p *Parts) {
 		p.Costs = &EntryCosts{
 			MemoryLimit: testEntryMiB << 20,
-			Estimate: func(_ context.Context, cmd *command.Command, _ int64) (command.Cost, error) {
+			Estimate: func(ctx context.Context, cmd *command.Command, _ int64) (command.Cost, error) {
+				c.ceiling.Store(command.MemoryCeiling(ctx))
 				var mib, ms int64
 				_, _ = fmt.Sscan(cmd.GetMutation().GetPutDocument().GetTitle(), &mib, &ms) // other puts cost nothing
 				return command.Cost{
@@ -74,6 +77,13 @@ func TestWhichCommandsAreRefusedForTheirCost(t *testing.T) {
 			refused = refused && errors.Is(err, contract.ErrTooLarge) && contract.Outcome(err) == contract.OutcomeNotApplied
 			if refused != row.refused || err != nil && !refused {
 				t.Errorf("%s, at %s: %v", row.name, n.id, err)
+			}
+			want := int64(testEntryMiB << 20)
+			if row.divisible {
+				want = command.StepMemory
+			}
+			if got := c.ceiling.Load(); got != want {
+				t.Errorf("%s, at %s: the estimate's ceiling is %d, want %d", row.name, n.id, got, want)
 			}
 		}
 	}

@@ -211,6 +211,13 @@ func (c *counts) time() time.Duration {
 		time.Duration(c.mergedBytes)*mergeTime
 }
 
+// isAboveCeiling reports whether the command already costs more than the caller accepts. The estimate then reads no
+// further documents, because other writes wait for it, and a command can name a gigabyte of metadata.
+func (e *estimate) isAboveCeiling() bool {
+	ceiling := command.MemoryCeiling(e.ctx)
+	return ceiling > 0 && int64(e.heldBytes) > ceiling
+}
+
 // ok records the error of a read, and reports whether there was none.
 func (e *estimate) ok(err error) bool {
 	e.err = cmp.Or(e.err, err)

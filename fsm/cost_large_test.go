@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"runtime"
 	"strings"
@@ -65,6 +66,34 @@ func TestOnlyPatchesOfNewFieldsAddUp(t *testing.T) {
 	const written = valueBytes * patches * patches / 2
 	if growing := memory(`{"state":{%q:%q}}`); growing < storage.CommitCopies*written {
 		t.Errorf("patches of new fields cost %d MiB, and write %d MiB", growing/mib, written/mib)
+	}
+}
+
+// Other writes wait while the leader estimates a command.
+func TestAnEstimateReadsLittleMoreThanItsCeiling(t *testing.T) {
+	m := newCostMachine(t, 2)
+	documents := largestMetadata(m)
+	const ceiling = 2 * mib
+	ctx := command.WithMemoryCeiling(t.Context(), ceiling)
+	for name, c := range map[string]*command.Command{
+		"an owner's deletion": mutation(deleteOwner("a")),
+		"a patch by filter":   mutation(patchFound(`{"b":1}`, m.found(documents)...)),
+		"a batch":             batchOf(forDocuments(documents, deleteDoc)...),
+	} {
+		allocated := func(ctx context.Context) uint64 {
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			cost, err := m.f.Cost(ctx, c, c.GetProposedMs())
+			runtime.ReadMemStats(&after)
+			must(t, err)
+			if cost.Memory <= ceiling {
+				t.Errorf("%s costs only %d bytes", name, cost.Memory)
+			}
+			return after.TotalAlloc - before.TotalAlloc
+		}
+		if read, whole := allocated(ctx), allocated(t.Context()); read > whole/2 {
+			t.Errorf("the estimate of %s has read %d of %d MiB", name, read/mib, whole/mib)
+		}
 	}
 }
 

@@ -166,7 +166,7 @@ func (e *estimate) lookUp(id string) (d *documentSize, expired bool) {
 	if e.documents != nil {
 		e.documents[key] = d
 	}
-	if e.coll == nil {
+	if e.coll == nil || e.isAboveCeiling() {
 		return d, false
 	}
 	stored, err := e.view.Document(e.coll.ID, id)

@@ -1,6 +1,7 @@
 package command
 
 import (
+	"context"
 	"time"
 
 	"github.com/snipdb/snipdb/storage/failpoint"
@@ -29,4 +30,18 @@ const (
 // FitsStep reports whether the cost is within the limits of a step.
 func (c Cost) FitsStep() bool {
 	return c.Memory <= StepMemory && c.Work <= time.Duration(failpoint.Value(failpoint.StepWork, int64(stepWork)))
+}
+
+type memoryCeilingKey struct{}
+
+// WithMemoryCeiling tells an estimate that its caller treats all costs with more memory than bytes alike. The estimate
+// may then stop as soon as it has passed them. 0 means that there is no ceiling.
+func WithMemoryCeiling(ctx context.Context, bytes int64) context.Context {
+	return context.WithValue(ctx, memoryCeilingKey{}, bytes)
+}
+
+// MemoryCeiling returns the bytes of WithMemoryCeiling, or 0.
+func MemoryCeiling(ctx context.Context) int64 {
+	bytes, _ := ctx.Value(memoryCeilingKey{}).(int64)
+	return bytes
 }
