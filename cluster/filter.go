@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 
@@ -86,36 +85,42 @@ func (f *requestFilter) admitEntries(rpc raft.RPC, a *raft.AppendEntriesRequest)
 	return false
 }
 
-// joinLogToSnapshot makes Raft accept entries that follow the snapshot.
+// joinLogToSnapshot makes Raft accept a request that begins before this node's log.
 //
-// A follower may crash after it has installed a snapshot and stored the first entries after it, but
-// before it told the leader. Then its log begins right after the snapshot. The leader continues at
-// the snapshot's index, but the library looks for the previous entry only in the log (raft.go,
-// appendEntries), and refuses. The leader goes back until its own log ends, and installs the same
-// snapshot again, until it has one above the follower's log.
+// The leader repeats entries if it has missed the response to them: the request timed out, or this node crashed.
+// Meanwhile a snapshot may have replaced those entries here, or the one before them. The library looks for them only in
+// the log (raft.go, appendEntries), and refuses. The leader then goes back entry by entry until its own log ends, and
+// sends a snapshot to a node that needs none.
 //
-// Everything in a snapshot is committed. So if the previous entry is the snapshot's last one, it is
-// the same as the leader's, and Raft gets the request without a previous entry. Raft still removes
-// entries that conflict.
+// Everything in a snapshot is committed, and so is the same as in the leader's log. So Raft gets only the entries from
+// the start of its log on, without a previous entry. It still checks the leader's term, and removes entries that
+// conflict.
 func (f *requestFilter) joinLogToSnapshot(a *raft.AppendEntriesRequest) {
-	if a.PrevLogEntry == 0 {
-		return
-	}
-	// Nearly always, it is the last entry of the log.
-	if last, err := f.entries.LastIndex(); err != nil || a.PrevLogEntry >= last {
-		return
-	}
-	if err := f.entries.GetLog(a.PrevLogEntry, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+	first, err := f.entries.FirstIndex()
+	if err != nil || first <= 1 || a.PrevLogEntry >= first {
 		return
 	}
 	newest, err := newestSnapshot(f.snapshots)
-	if err != nil || newest == nil || newest.Index != a.PrevLogEntry || newest.Term != a.PrevLogTerm {
+	if err != nil || newest == nil || newest.Index+1 < first {
 		return
 	}
 	if applied, _ := f.state.Applied(); applied < newest.Index {
 		return // the snapshot is not restored yet
 	}
-	f.log.Info("the log begins after the snapshot, and the leader continues there", "index", newest.Index,
-		"term", newest.Term)
+	index, term := a.PrevLogEntry, a.PrevLogTerm
+	rest := a.Entries
+	for len(rest) > 0 && rest[0].Index < first {
+		index, term = rest[0].Index, rest[0].Term
+		rest = rest[1:]
+	}
+	if index == newest.Index && term != newest.Term {
+		return // this node has diverged
+	}
+	f.log.Info("the leader repeats entries from before the start of the log", "after", a.PrevLogEntry, "start", first)
 	a.PrevLogEntry, a.PrevLogTerm = 0, 0
+	a.Entries = rest
+	if len(rest) == 0 {
+		// This makes it a heartbeat. The request says nothing about this node's log, so it must commit none of it.
+		a.LeaderCommitIndex = 0
+	}
 }

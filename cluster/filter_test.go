@@ -1,7 +1,10 @@
 package cluster
 
 import (
+	"fmt"
 	"log/slog"
+	"net"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -22,30 +25,99 @@ func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 	must(t, err)
 	must(t, sink.Close())
 	for _, c := range []struct {
-		name             string
-		applied          uint64
-		prev, prevTerm   uint64
-		wantPrev, wantAt uint64
+		name           string
+		applied        uint64
+		prev, prevTerm uint64
+		// The request has three entries. Raft must get it unchanged, or without a previous entry and with wantLeft.
+		joined   bool
+		wantLeft int
 	}{
-		{"after the snapshot's last entry", 163, 163, 2, 0, 0},
-		{"the same with a newer state", 170, 163, 2, 0, 0},
-		{"another term", 163, 163, 1, 163, 1},
-		{"a snapshot that isn't restored yet", 162, 163, 2, 163, 2},
-		{"before the snapshot", 163, 162, 2, 162, 2},
-		{"within the log", 163, 170, 2, 170, 2},
-		{"after the log's last entry", 163, 183, 2, 183, 2},
-		{"beyond the log", 163, 190, 2, 190, 2},
+		{"after the snapshot's last entry", 163, 163, 2, true, 3},
+		{"the same with a newer state", 170, 163, 2, true, 3},
+		{"another term", 163, 163, 1, false, 3},
+		{"a snapshot that isn't restored yet", 162, 163, 2, false, 3},
+		{"across the snapshot's end", 163, 161, 2, true, 1},
+		{"the same in another term", 163, 161, 1, false, 3},
+		{"within the snapshot", 163, 150, 2, true, 0},
+		{"from the first entry on", 163, 0, 0, true, 0},
+		{"within the log", 163, 170, 2, false, 3},
+		{"after the log's last entry", 163, 183, 2, false, 3},
+		{"beyond the log", 163, 190, 2, false, 3},
 	} {
 		sm := newMachine()
 		sm.s.Index, sm.s.Term = c.applied, 2
 		f := &requestFilter{state: sm, log: slog.New(slog.DiscardHandler), entries: logs, snapshots: snaps}
-		a := &raft.AppendEntriesRequest{PrevLogEntry: c.prev, PrevLogTerm: c.prevTerm,
-			Entries: []*raft.Log{{Index: c.prev + 1, Term: 2}}}
+		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: c.prev, PrevLogTerm: c.prevTerm, LeaderCommitIndex: 180}
+		for i := range uint64(3) {
+			a.Entries = append(a.Entries, &raft.Log{Index: c.prev + 1 + i, Term: c.prevTerm})
+		}
+		want := *a
+		if c.joined {
+			want.PrevLogEntry, want.PrevLogTerm = 0, 0
+			want.Entries = a.Entries[3-c.wantLeft:]
+		}
+		if c.wantLeft == 0 {
+			want.LeaderCommitIndex = 0
+		}
 		f.joinLogToSnapshot(a)
-		if a.PrevLogEntry != c.wantPrev || a.PrevLogTerm != c.wantAt {
-			t.Errorf("%s: the previous entry is %d of term %d", c.name, a.PrevLogEntry, a.PrevLogTerm)
+		if !reflect.DeepEqual(*a, want) {
+			t.Errorf("%s: Raft gets %+v, want %+v", c.name, *a, want)
 		}
 	}
+}
+
+// The follower stores an append, and has truncated its log by the time that the leader repeats the request.
+func TestAFollowerAcceptsEntriesThatItsSnapshotHasReplaced(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.Learner = id == "n2"
+		if o.Learner {
+			o.TrailingBytes = 1
+			o.HoldForMembers = false
+		}
+	}
+	leader := c.start("n1", 1)
+	follower := c.start("n2", 0, "n1")
+	for i := range 20 {
+		c.write("d", fmt.Sprint(i))
+	}
+	follower.waitTitle(t, "19")
+	_, err := follower.Snapshot(t.Context())
+	must(t, err)
+	const truncated = 10
+	waitFor(t, "the follower has truncated its log", func() bool {
+		first, err := follower.entries.FirstIndex()
+		return err == nil && first > truncated
+	})
+	last := c.write("d", "last")
+	follower.waitTitle(t, "last")
+
+	term := last.GetTerm()
+	server, _ := leader.replica.server(follower.id)
+	self, _ := leader.replica.server(leader.id)
+	unused, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	sender := newTransport(streams{Listener: unused, endpoint: leader.endpoint, nodeID: leader.id}, testTransport())
+	defer func() { _ = sender.Close() }()
+	for _, end := range []uint64{truncated, last.GetIndex()} {
+		request := &raft.AppendEntriesRequest{
+			RPCHeader:    timeoutNowRequest(leader.id, string(self.Address)).RPCHeader,
+			Term:         term,
+			PrevLogEntry: 5,
+			PrevLogTerm:  leader.replica.leaderEntry(term, 5).Term,
+		}
+		for index := request.PrevLogEntry + 1; index <= end; index++ {
+			request.Entries = append(request.Entries, leader.replica.leaderEntry(term, index))
+		}
+		var response raft.AppendEntriesResponse
+		must(t, sender.NetworkTransport.AppendEntries(server.ID, server.Address, request, &response))
+		if !response.Success {
+			t.Errorf("the entries up to %d are refused", end)
+		}
+	}
+	c.write("d", "after")
+	follower.waitTitle(t, "after")
 }
 
 // If this test fails after an update of the library, joinLogToSnapshot may no longer be needed.
