@@ -88,7 +88,7 @@ func TestALeaderWhoseClockJumpsDeletesNothingEarly(t *testing.T) {
 	for _, jump := range []time.Duration{fortyDays, -fortyDays} {
 		c.offsets[leader.id].Store(int64(jump))
 		c.write("d", "x")
-		leader.leadership.removeExpired(t.Context(), new(time.Time))
+		leader.leadership.removeExpired(t.Context())
 		c.wantNothingAhead()
 		if off := time.Until(leader.Now()).Abs(); off > clockTolerance {
 			t.Errorf("after a jump of %v, the time is off by %v", jump, off)
@@ -248,7 +248,7 @@ func TestTwoFastFollowersMakeARightLeaderDeleteNothing(t *testing.T) {
 	}
 	c.compare(leader, 2)
 	c.wantRange(leader, 0, fortyDays)
-	leader.leadership.removeExpired(t.Context(), new(time.Time))
+	leader.leadership.removeExpired(t.Context())
 	if ahead := time.Until(time.UnixMilli(c.expiredBy.Load())); ahead.Abs() > clockTolerance {
 		t.Errorf("documents expire %v ahead", ahead)
 	}

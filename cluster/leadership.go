@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -92,19 +93,17 @@ func isRoleChange(o *raft.Observation) bool {
 // startDuties starts the duties. end stops them and waits.
 func (l *leadership) startDuties(ctx context.Context, term uint64) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		l.duties(ctx, term)
-	}()
+	var running sync.WaitGroup
+	running.Go(func() { l.duties(ctx, term) })
+	running.Go(func() { l.sweep(ctx) })
 	return func() {
 		cancel()
-		<-done
+		running.Wait()
 	}
 }
 
 func (l *leadership) duties(ctx context.Context, term uint64) {
-	var ticked, lastExpiryCheck time.Time
+	var ticked time.Time
 	keepUpSince := map[raft.ServerID]time.Time{}
 	for {
 		l.compareClockOnce(ctx)
@@ -127,12 +126,7 @@ func (l *leadership) duties(ctx context.Context, term uint64) {
 		if l.membership.ready() == nil {
 			l.raiseLevel(ctx)
 		}
-		l.removeExpired(ctx, &lastExpiryCheck)
-		due := ticked.Add(l.o.TickInterval)
-		if nextCheck := lastExpiryCheck.Add(expiryInterval); l.expired != nil && nextCheck.Before(due) {
-			due = nextCheck
-		}
-		if !l.pause(ctx, due) {
+		if !l.pause(ctx, ticked.Add(l.o.TickInterval)) {
 			return
 		}
 	}
