@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -104,17 +105,18 @@ func (f *requestFilter) joinLogToSnapshot(a *raft.AppendEntriesRequest) {
 	if err != nil || newest == nil || newest.Index+1 < first {
 		return
 	}
+	if last, err := f.entries.LastIndex(); err != nil || last < newest.Index || conflicts(f.entries, newest) {
+		return // an installed snapshot has superseded the log
+	}
 	if applied, _ := f.state.Applied(); applied < newest.Index {
 		return // the snapshot is not restored yet
 	}
-	index, term := a.PrevLogEntry, a.PrevLogTerm
+	if contradicts(a, newest) {
+		return // this node has diverged
+	}
 	rest := a.Entries
 	for len(rest) > 0 && rest[0].Index < first {
-		index, term = rest[0].Index, rest[0].Term
 		rest = rest[1:]
-	}
-	if index == newest.Index && term != newest.Term {
-		return // this node has diverged
 	}
 	f.log.Info("the leader repeats entries from before the start of the log", "after", a.PrevLogEntry, "start", first)
 	a.PrevLogEntry, a.PrevLogTerm = 0, 0
@@ -123,4 +125,14 @@ func (f *requestFilter) joinLogToSnapshot(a *raft.AppendEntriesRequest) {
 		// This makes it a heartbeat. The request says nothing about this node's log, so it must commit none of it.
 		a.LeaderCommitIndex = 0
 	}
+}
+
+// contradicts reports whether a request names another term than the snapshot for the snapshot's last entry.
+func contradicts(a *raft.AppendEntriesRequest, snapshot *raft.SnapshotMeta) bool {
+	if a.PrevLogEntry == snapshot.Index {
+		return a.PrevLogTerm != snapshot.Term
+	}
+	return slices.ContainsFunc(a.Entries, func(e *raft.Log) bool {
+		return e.Index == snapshot.Index && e.Term != snapshot.Term
+	})
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/raftlog"
 )
 
-// The log begins right after the snapshot. Raft alone would refuse the leader's entries forever.
+// The log has the entries 164 to 183 of term 2. Raft alone would refuse each request that begins before them.
 func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 	inner := openTestLog(t, t.TempDir())
 	for i := uint64(164); i <= 183; i++ {
@@ -20,30 +20,36 @@ func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 	}
 	logs, err := raftlog.Open(inner, raftlog.Options{Fatal: func(err error) { t.Error(err) }})
 	must(t, err)
-	snaps := raft.NewInmemSnapshotStore()
-	sink, err := snaps.Create(raft.SnapshotVersionMax, 163, 2, raft.Configuration{}, 1, nil)
-	must(t, err)
-	must(t, sink.Close())
 	for _, c := range []struct {
-		name           string
-		applied        uint64
-		prev, prevTerm uint64
+		name                   string
+		snapshot, snapshotTerm uint64
+		applied                uint64
+		prev, prevTerm         uint64
 		// The request has three entries. Raft must get it unchanged, or without a previous entry and with wantLeft.
 		joined   bool
 		wantLeft int
 	}{
-		{"after the snapshot's last entry", 163, 163, 2, true, 3},
-		{"the same with a newer state", 170, 163, 2, true, 3},
-		{"another term", 163, 163, 1, false, 3},
-		{"a snapshot that isn't restored yet", 162, 163, 2, false, 3},
-		{"across the snapshot's end", 163, 161, 2, true, 1},
-		{"the same in another term", 163, 161, 1, false, 3},
-		{"within the snapshot", 163, 150, 2, true, 0},
-		{"from the first entry on", 163, 0, 0, true, 0},
-		{"within the log", 163, 170, 2, false, 3},
-		{"after the log's last entry", 163, 183, 2, false, 3},
-		{"beyond the log", 163, 190, 2, false, 3},
+		{"after the snapshot's last entry", 163, 2, 163, 163, 2, true, 3},
+		{"the same with a newer state", 163, 2, 170, 163, 2, true, 3},
+		{"another term", 163, 2, 163, 163, 1, false, 3},
+		{"a snapshot that isn't restored yet", 163, 2, 162, 163, 2, false, 3},
+		{"across the snapshot's end", 163, 2, 163, 161, 2, true, 1},
+		{"the same in another term", 163, 2, 163, 161, 1, false, 3},
+		{"within the snapshot", 163, 2, 163, 150, 2, true, 0},
+		{"from the first entry on", 163, 2, 163, 0, 0, true, 0},
+		{"within the log", 163, 2, 163, 170, 2, false, 3},
+		{"after the log's last entry", 163, 2, 163, 183, 2, false, 3},
+		{"beyond the log", 163, 2, 163, 190, 2, false, 3},
+		{"a trailing log", 170, 2, 170, 161, 2, true, 1},
+		{"a trailing log, and another term at the snapshot", 164, 2, 164, 162, 1, false, 3},
+		{"a log that ends before the snapshot", 190, 2, 190, 161, 2, false, 3},
+		{"a log that conflicts with the snapshot", 170, 3, 170, 161, 2, false, 3},
+		{"a gap between the snapshot and the log", 160, 2, 170, 161, 2, false, 3},
 	} {
+		snaps := raft.NewInmemSnapshotStore()
+		sink, err := snaps.Create(raft.SnapshotVersionMax, c.snapshot, c.snapshotTerm, raft.Configuration{}, 1, nil)
+		must(t, err)
+		must(t, sink.Close())
 		sm := newMachine()
 		sm.s.Index, sm.s.Term = c.applied, 2
 		f := &requestFilter{state: sm, log: slog.New(slog.DiscardHandler), entries: logs, snapshots: snaps}

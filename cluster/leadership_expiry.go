@@ -23,7 +23,7 @@ func (l *leadership) sweep(ctx context.Context) {
 	}
 	for wait := dutyEvery; contract.Pause(ctx, wait); {
 		if !l.clock.compared.Load() {
-			continue // this node's clock may be ahead
+			continue // a new leader compares its clock first, because it may be ahead
 		}
 		began := time.Now()
 		l.removeExpired(ctx)

@@ -215,7 +215,7 @@ func (c *counts) time() time.Duration {
 // further documents, because other writes wait for it, and a command can name a gigabyte of metadata.
 func (e *estimate) isAboveCeiling() bool {
 	ceiling := command.MemoryCeiling(e.ctx)
-	return ceiling > 0 && int64(e.heldBytes) > ceiling
+	return ceiling > 0 && int64(storage.CommitCopies*e.valueBytes+e.heldBytes) > ceiling
 }
 
 // ok records the error of a read, and reports whether there was none.
