@@ -43,6 +43,9 @@ const (
 	// The load. Many clients wait for nodes that can't answer, so they make only 150 to 250 calls per second.
 	clients = 36
 	rate    = 280
+	// raceRate replaces rate if the servers have the race detector. On two cores they then serve only 60 calls per
+	// second, and no time would be left for large documents or for catching up.
+	raceRate = 35
 )
 
 // Options configure a run.
@@ -127,6 +130,14 @@ func commonArgs(tb testing.TB, o Options) []string {
 	return smallLimits(o)
 }
 
+// offeredRate returns the calls per second of all clients together.
+func offeredRate() float64 {
+	if proctest.WithRaceDetector() {
+		return raceRate
+	}
+	return rate
+}
+
 // Start starts the processes behind their proxies.
 func Start(tb testing.TB, o Options) *Run {
 	tb.Helper()
@@ -169,7 +180,7 @@ func Start(tb testing.TB, o Options) *Run {
 	r.load = workload.New(tb, r.nodes, workload.Options{
 		Seed:     o.Seed,
 		Clients:  clients,
-		Rate:     rate,
+		Rate:     offeredRate(),
 		Balancer: r.balancer.urlLike(learner),
 		Owners:   true,
 		Pictures: o.Keep,
