@@ -78,19 +78,19 @@ func pieces(text string) (all []string) {
 
 // fill puts as many pieces on each line as fit. A piece that is too wide has a line of its own.
 func fill(pieces []string, columns int) (lines []string) {
-	line := ""
+	first := 0 // of the pieces on the current line
 	used := 0
-	for _, piece := range pieces {
+	lineUpTo := func(end int) string { return strings.TrimRight(strings.Join(pieces[first:end], ""), " ") }
+	for i, piece := range pieces {
 		needed := cellWidth(strings.TrimRight(piece, " ")) // spaces at the end of a line are dropped
 		if used > 0 && needed > 0 && used+needed > columns {
-			lines = append(lines, strings.TrimRight(line, " "))
-			line = ""
+			lines = append(lines, lineUpTo(i))
+			first = i
 			used = 0
 		}
-		line += piece
 		used += cellWidth(piece)
 	}
-	return append(lines, strings.TrimRight(line, " "))
+	return append(lines, lineUpTo(len(pieces)))
 }
 
 // wrap breaks a text into lines of at most so many columns. It cuts only words that are wider than a whole line.

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -137,5 +138,22 @@ c.md                     Zab           1
 `
 	if err := list.render(&out); err != nil || "\n"+out.String() != want {
 		t.Errorf("%v: got\n%swant%s", err, &out, want)
+	}
+}
+
+// Metadata can have a megabyte, and in a pipe it stays on one line.
+func TestALongLineIsNotCopiedForEachWord(t *testing.T) {
+	text := strings.Repeat("word ", 20_000)
+	for _, columns := range []string{"", "80"} {
+		t.Setenv("COLUMNS", columns)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		if err := fields("metadata", text, "id", "a").render(io.Discard); err != nil {
+			t.Fatal(err)
+		}
+		runtime.ReadMemStats(&after)
+		if copies := int(after.TotalAlloc-before.TotalAlloc) / len(text); copies > 1000 {
+			t.Errorf("with COLUMNS=%s, the table has allocated %d times the size of its text", columns, copies)
+		}
 	}
 }
