@@ -46,15 +46,11 @@ func (f *File) mapUpTo(end int64) *mapping {
 
 // read fills a buffer from an offset on. It leaves the buffer partly filled and returns false after a fault.
 func (m *mapping) read(buffer []byte, at int64) (ok bool) {
+	source := m.bytes[at:]
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if fault := recover(); fault != nil {
-			if _, isFault := fault.(interface{ Addr() uintptr }); !isFault {
-				panic(fault)
-			}
-		}
-	}()
-	copy(buffer, m.bytes[at:])
+	// Only a fault makes copy panic. The panic's value doesn't always show that: an emulator may report the address 0.
+	defer func() { _ = recover() }()
+	copy(buffer, source)
 	runtime.KeepAlive(m)
 	return true
 }
