@@ -214,7 +214,7 @@ func anisotropy(margin, last float64, dimension int) float64 {
 		return 1
 	}
 	full := min(max(usualLastDistance/last, 1), maxAnisotropy)
-	return 1 + float64((full-1)*min(max(margin/clearMargin-1, 0), 1))
+	return 1 + float64((full-1)*min(max(float64(margin/clearMargin)-1, 0), 1))
 }
 
 // rankConstant is the constant of reciprocal rank fusion in its paper, in Elasticsearch and in
