@@ -105,8 +105,8 @@ func (f *requestFilter) joinLogToSnapshot(a *raft.AppendEntriesRequest) {
 	if err != nil || newest == nil || newest.Index+1 < first {
 		return
 	}
-	if last, err := f.entries.LastIndex(); err != nil || last < newest.Index || conflicts(f.entries, newest) {
-		return // an installed snapshot has superseded the log
+	if supersedes(newest, f.entries) {
+		return // the snapshot was installed, and the log is about to be deleted
 	}
 	if applied, _ := f.state.Applied(); applied < newest.Index {
 		return // the snapshot is not restored yet

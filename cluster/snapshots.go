@@ -175,14 +175,19 @@ func (s *snapshots) index() uint64 {
 }
 
 // supersedesLog returns the index of the newest snapshot, and whether that snapshot has made the log useless. That
-// happens after an install, if the log ends before the snapshot's index or has a conflicting, uncommitted entry there.
+// happens after an install.
 func (s *snapshots) supersedesLog() (index uint64, superseded bool) {
 	newest, err := newestSnapshot(s.store)
 	if err != nil || newest == nil {
 		return 0, false
 	}
-	last, _ := s.log.LastIndex() // an error of the log ends the process
-	return newest.Index, last < newest.Index || conflicts(s.log, newest)
+	return newest.Index, supersedes(newest, s.log)
+}
+
+// supersedes reports whether the log ends before the snapshot's index, or has a conflicting, uncommitted entry there.
+func supersedes(snapshot *raft.SnapshotMeta, log raft.LogStore) bool {
+	last, _ := log.LastIndex() // an error of the log ends the process
+	return last < snapshot.Index || conflicts(log, snapshot)
 }
 
 // conflicts reports whether the log has an entry at the snapshot's index whose term differs from the snapshot's.

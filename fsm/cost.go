@@ -185,7 +185,7 @@ func (e *estimate) command(c *command.Command) {
 // cost converts the counts. keyed says that the result is stored under an idempotency key.
 func (e *estimate) cost(keyed bool) command.Cost {
 	indexBytes := e.indexBytes + e.reindexedBytes()
-	committing := storage.CommitCopies*e.valueBytes + storage.RowBytes*e.rows + e.heldBytes
+	committing := e.copiedAndHeldBytes() + storage.RowBytes*e.rows
 	if keyed {
 		committing += storedResultCopies * e.resultBytes
 	}
@@ -198,6 +198,11 @@ func (e *estimate) cost(keyed bool) command.Cost {
 		Work:      e.time(),
 		Mandatory: e.mandatory,
 	}
+}
+
+// copiedAndHeldBytes returns the part of a commit's memory that grows with the size of the documents.
+func (e *estimate) copiedAndHeldBytes() int {
+	return storage.CommitCopies*e.valueBytes + e.heldBytes
 }
 
 // time returns how long the counted work takes.
@@ -215,7 +220,7 @@ func (c *counts) time() time.Duration {
 // further documents, because other writes wait for it, and a command can name a gigabyte of metadata.
 func (e *estimate) isAboveCeiling() bool {
 	ceiling := command.MemoryCeiling(e.ctx)
-	return ceiling > 0 && int64(storage.CommitCopies*e.valueBytes+e.heldBytes) > ceiling
+	return ceiling > 0 && int64(e.copiedAndHeldBytes()) > ceiling
 }
 
 // ok records the error of a read, and reports whether there was none.

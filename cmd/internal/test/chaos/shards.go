@@ -63,8 +63,8 @@ func shardAccidents() []shardFault {
 	}
 }
 
-// slowdown returns how many times slower than usual the servers are. With the race detector they get less load, because
-// nodes that are overloaded all the time finish no transaction that needs a whole collection.
+// slowdown returns the factor by which a run with shards is slowed down. With the race detector it gets less load,
+// because nodes that are overloaded all the time finish no transaction that needs a whole collection.
 func slowdown() float64 {
 	if proctest.WithRaceDetector() {
 		return 4
