@@ -271,6 +271,9 @@ func (r *remoteShard) callNode(ctx context.Context, n *command.Member, route str
 		})
 		defer successor.Stop()
 	}
+	if route == routePropose {
+		return conns.CallWrite(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
+	}
 	return conns.Call(ctx, n.GetRaftAddr(), n.GetNodeId(), route, body)
 }
 

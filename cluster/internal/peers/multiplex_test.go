@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -176,6 +178,42 @@ func TestARequestThatAStoppingNodeNeverGotIsNotApplied(t *testing.T) {
 	_, inTransit := conn.begin()
 	serving.Close(t.Context())
 	if err := (<-inTransit).err; contract.Outcome(err) != contract.OutcomeNotApplied {
+		t.Errorf("the outcome is unknown: %v", err)
+	}
+}
+
+// The port still accepts connections for a moment after the Multiplexer has said goodbye to those that it had.
+func TestAWriteOnANewConnectionToAStoppingNodeIsNotApplied(t *testing.T) {
+	b, serving, mux := startMultiplexers(t, nil)
+	serving.Close(t.Context())
+	_, err := mux.CallWrite(t.Context(), b.Addr(), "n2", "write", nil)
+	if !errors.Is(err, ErrNotSent) {
+		t.Errorf("the error is %v, outcome %v", err, contract.Outcome(err))
+	}
+}
+
+// Writing fails as soon as the stopping node has closed the connection, which may be before its last frame is read.
+func TestAFailedWriteDoesNotHideThatANodeHasGoneAway(t *testing.T) {
+	_, serving, mux := startMultiplexers(t, nil)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	defer listener.Close()
+	near, err := net.Dial("tcp", listener.Addr().String())
+	must(t, err)
+	far, err := listener.Accept()
+	must(t, err)
+	defer far.Close()
+	remove := serving.addCaller(&frameWriter{mux: serving, conn: far})
+	serving.goAway()
+	remove()
+
+	out := &frameWriter{mux: mux, conn: near, waiting: []byte("a request")}
+	conn := &muxConn{out: out, heard: new(atomic.Int64), waiting: map[uint64]chan reply{}}
+	_, pending := conn.begin()
+	must(t, near.(*net.TCPConn).CloseWrite())
+	out.write()
+	conn.read(t.Context())
+	if err := (<-pending).err; contract.Outcome(err) != contract.OutcomeNotApplied {
 		t.Errorf("the outcome is unknown: %v", err)
 	}
 }
