@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -137,8 +136,7 @@ func TestARetryFinishesALongHistoryWhicheverCommandHasFailed(t *testing.T) {
 func TestALateAttemptSparesAHistoryThatWasStoredAgain(t *testing.T) {
 	for name, call := range longCalls {
 		t.Run(name, func(t *testing.T) {
-			// The first attempt's deadline must cover its pause, which has a whole retry and a new history.
-			n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+			n := startNode(t, nil)
 			var left atomic.Int32
 			var key []string
 			pause := func() error {

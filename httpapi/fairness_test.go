@@ -25,7 +25,6 @@ func startShared(t *testing.T, change func(*settings)) *sharedNode {
 	t.Helper()
 	n := &sharedNode{securedNode: &securedNode{node: startNode(t, func(o *settings) {
 		o.RootToken, o.QueueWait = rootToken, 10*time.Millisecond
-		o.DefaultTimeout, o.ImportIdle = time.Minute, time.Minute
 		registry := prometheus.NewRegistry()
 		o.Registerer, o.Gatherer = registry, registry
 		change(o)

@@ -44,7 +44,8 @@ type node struct {
 func startNode(tb testing.TB, change func(*settings)) *node {
 	tb.Helper()
 	o := newSettings(Options{Parser: parser.NewPool(parser.Options{Command: []string{os.Args[0], parseArgument}})})
-	o.DefaultTimeout, o.ImportIdle = 5*time.Second, 5*time.Second
+	// These tests may get little CPU time. A test that is about a deadline sets its own.
+	o.DefaultTimeout, o.ImportIdle = time.Minute, time.Minute
 	o.DrainTime = time.Millisecond
 	if change != nil {
 		change(&o)
@@ -70,7 +71,7 @@ func startNode(tb testing.TB, change func(*settings)) *node {
 	}
 	client := &http.Client{
 		Transport:     transport,
-		Timeout:       30 * time.Second,
+		Timeout:       2 * time.Minute,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	n := &node{backend: b, server: s, url: scheme + listener.Addr().String(), client: client}

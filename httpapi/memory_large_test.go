@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -60,7 +59,7 @@ func (n *node) refuseMoreThanAStep() (listed *int) {
 // requestManyLargeDocuments checks that small requests hold only a few of the documents that they read or change.
 func requestManyLargeDocuments(t *testing.T) {
 	const documents, most = 90, 64 << 20
-	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n := startNode(t, nil)
 	n.putLargestPoints(t, documents)
 	listed := n.refuseMoreThanAStep()
 	for _, c := range []struct {
@@ -104,7 +103,7 @@ func requestManyLargeDocuments(t *testing.T) {
 
 func TestADividedDeletionOfLargeMetadataSaysThatMoreIsLeft(t *testing.T) {
 	const documents, listed = 70, 64
-	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n := startNode(t, nil)
 	byIDs := "?"
 	for i := range documents {
 		byIDs += fmt.Sprintf("id=d%02d&", i)
@@ -172,7 +171,7 @@ func TestLaterPagesOfAMultiGetGatherFewLargeDocuments(t *testing.T) {
 
 // A request that has timed out is repeated from its first point, and would otherwise never get to its last.
 func TestARepeatedChangeSkipsLargePayloadsThatAreDone(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n := startNode(t, nil)
 	n.putLargestPoints(t, 4)
 	written := 0
 	n.onPropose = func(_ context.Context, c *command.Command) error {
@@ -209,7 +208,7 @@ func TestACountRefusesGroupsWithTooLongValues(t *testing.T) {
 // Each hit repeats the metadata of its document, so one document is enough for a huge response.
 func TestASearchWithTooMuchLargeMetadataIsRefused(t *testing.T) {
 	const snippets = 65
-	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", pointsAsDocuments+"/docs/d", fmt.Sprintf(
 		`{"owner":{"type":"user","id":"ana"},"snippets":[%s],"metadata":{"k":1,"pad":%q}}`,
 		joined(`{"content":"apple $i","vector":[1,1]}`, snippets), strings.Repeat("x", snippet.MaxMetadataBytes-100)))

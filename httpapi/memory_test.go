@@ -249,7 +249,6 @@ func sendCostlyBodies(t *testing.T, limit int64, bodies map[string][]costlyBody)
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = limit
 		o.QueueWait = time.Minute
-		o.ImportIdle = time.Minute
 	})
 	for _, r := range allRoutes() {
 		collection := "notes"

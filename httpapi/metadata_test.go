@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -64,7 +63,7 @@ func TestEveryWriteTakesTheLargestMetadata(t *testing.T) {
 func TestTheLargestFactCanBeReplaced(t *testing.T) {
 	t.Parallel()
 	const most = 1016 << 10
-	n := startNode(t, func(o *settings) { o.DefaultTimeout = time.Minute })
+	n := startNode(t, nil)
 	const path = "/v1/collections/c/remember"
 	remember := func(status int, body string) []byte {
 		t.Helper()

@@ -120,7 +120,7 @@ func TestADividedRequestSaysMoreBeforeItsDeadline(t *testing.T) {
 		return nil
 	})
 	var got wire.DeleteDocumentsResult
-	n.want(t, 200, &got, "DELETE", stepsPath+ofAna, "")
+	n.want(t, 200, &got, "DELETE", stepsPath+ofAna, "", wire.HeaderTimeout, "5s")
 	if !got.More || got.Deleted == 0 {
 		t.Errorf("the response is %+v", got)
 	}

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -34,7 +33,6 @@ func (n *node) holdOverdraft(t *testing.T) (release func()) {
 func TestLargeReadsWaitTheirTurnAndSmallRequestsDoNot(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 8 << 20
-		o.DefaultTimeout = time.Minute
 	})
 	const c, q = "/v1/collections/julep", "/collections/julep"
 	const documents = 20
@@ -86,7 +84,6 @@ func TestLargeReadsWaitTheirTurnAndSmallRequestsDoNot(t *testing.T) {
 func TestAClientThatStopsReadingGivesUpTheOverdraft(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 64 << 20
-		o.DefaultTimeout = time.Minute
 	})
 	// Each of these characters takes six bytes in JSON, so the response doesn't fit into the sockets' buffers.
 	const documents, characters = 30, 200_000
