@@ -15,6 +15,7 @@ import (
 
 const (
 	// conflictTimeout is how long a call keeps retrying while other writers change the memories that it has read.
+	// It counts from the first conflict, so that a slow attempt is repeated too.
 	conflictTimeout = 10 * time.Second
 	// maxConflictPause bounds the exponential backoff between two attempts.
 	maxConflictPause = 100 * time.Millisecond
@@ -29,10 +30,16 @@ var (
 
 // retryConflicts repeats an attempt as long as it returns ErrConflict.
 func retryConflicts[Out any](ctx context.Context, attempt func() (Out, error)) (Out, error) {
-	deadline := time.Now().Add(conflictTimeout)
+	var firstConflict time.Time
 	for pause := time.Millisecond; ; pause = min(2*pause, maxConflictPause) {
 		out, err := attempt()
-		if !errors.Is(err, ErrConflict) || time.Now().After(deadline) {
+		if !errors.Is(err, ErrConflict) {
+			return out, err
+		}
+		if firstConflict.IsZero() {
+			firstConflict = time.Now()
+		}
+		if time.Since(firstConflict) > conflictTimeout {
 			return out, err
 		}
 		select {
