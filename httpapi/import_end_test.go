@@ -191,7 +191,7 @@ func TestImportWithATruncatedBody(t *testing.T) {
 
 // A client sends the whole body and disconnects. The import must end, although a line is still being written.
 func TestImportOfADisconnectedClient(t *testing.T) {
-	leader, follower := startPair(t, func(o *settings) { o.DefaultTimeout = 30 * time.Second })
+	leader, follower := startPair(t, nil)
 	for _, n := range []*node{leader, follower} {
 		proposed, cut, release := make(chan struct{}), make(chan error, 1), make(chan struct{})
 		leader.onPropose = func(ctx context.Context, _ *command.Command) error {

@@ -393,7 +393,7 @@ func (f *frameWriter) endReading(writeErr error) {
 		_ = f.conn.Close()
 		return
 	}
-	// The other node has closed the connection. Closing it here would discard its last frame, which may be goAway's.
+	// The other node may have closed the connection after goAway. Closing it here would discard that last frame.
 	_ = f.conn.SetReadDeadline(time.Now().Add(goAwayTimeout))
 }
 
