@@ -150,6 +150,7 @@ func hangingDisks(
 	c.opts = func(id string, o *nodeOptions) {
 		o.useDefaultTimers()
 		o.LogWriteLimit = writeLimit
+		o.TickInterval = time.Hour
 		o.Logger = slog.New(slog.NewTextHandler(waits, nil))
 		o.Fatal = func(error) { exits <- id }
 	}
@@ -168,6 +169,8 @@ func TestNoNodeExitsWhileAllDisksStall(t *testing.T) {
 	waits := &logSearch{text: "this node keeps waiting"}
 	c, held, exits := hangingDisks(t, waits, 2*time.Second)
 	leader := c.leader()
+	// A leader that stalls in an entry which the followers have already synced sends them nothing to stall in.
+	leader.waitForAddresses(t)
 	for _, disk := range held {
 		disk.set(true)
 	}
