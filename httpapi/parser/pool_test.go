@@ -1,7 +1,6 @@
 package parser
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -39,7 +39,12 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 			held = append(held, make([]byte, 1<<20))
 		}
 	case "100 MiB":
-		held = append(held, bytes.Repeat([]byte{1}, 100<<20))
+		// On Go's heap, the race detector's shadow memory would take the child past its limit on address space.
+		memory, err := syscall.Mmap(-1, 0, 100<<20, syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+		if err != nil {
+			return message{}, err
+		}
+		clear(memory) // makes the pages resident
 		time.Sleep(time.Hour)
 	case "short of memory halfway":
 		_ = send(Item{Problem: "first"})

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,13 +16,20 @@ import (
 // testRecorder runs on the clock of synctest, which starts at a full minute.
 type testRecorder struct {
 	*Recorder
-	log strings.Builder
+	logMu sync.Mutex // guards log, which the recorder's timer writes to
+	log   strings.Builder
+}
+
+func (r *testRecorder) Write(line []byte) (int, error) {
+	r.logMu.Lock()
+	defer r.logMu.Unlock()
+	return r.log.Write(line)
 }
 
 func withRecorder(t *testing.T, test func(t *testing.T, r *testRecorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &testRecorder{}
-		log := slog.New(slog.NewTextHandler(&r.log, nil))
+		log := slog.New(slog.NewTextHandler(r, nil))
 		r.Recorder = New(Options{Audit: log, Log: log, Slow: time.Second, Now: time.Now})
 		defer r.Close()
 		test(t, r)
@@ -44,6 +52,8 @@ func (r *testRecorder) serve(owner snippet.Owner, took time.Duration) {
 func (r *testRecorder) want(t *testing.T, times int, text string) {
 	t.Helper()
 	synctest.Wait()
+	r.logMu.Lock()
+	defer r.logMu.Unlock()
 	if got := strings.Count(r.log.String(), text); got != times {
 		t.Errorf("%q is logged %d times, want %d:\n%.2000s", text, got, times, r.log.String())
 	}
