@@ -313,9 +313,9 @@ func TestCommitsDuringALoadStayWithinTheLimit(t *testing.T) {
 				t.Errorf("%d documents: the backlog has %d bytes", n, l.backlogBytes)
 			}
 		}
-		snapshot := db.loaded(1)
-		db.loads.Wait() // a query that finds the index evicted starts one more load
-		if snapshot != nil || db.Stats().Bytes != 0 {
+		db.Snapshot(1, 0) // only one query, because a second would start another load
+		db.loads.Wait()
+		if db.Has(1) || db.Stats().Bytes != 0 {
 			t.Errorf("%d documents: there is an index of %d bytes", n, db.Stats().Bytes)
 		}
 		if reached := db.collections[1].shortfall.indexBytes; reached > 2*limit {
