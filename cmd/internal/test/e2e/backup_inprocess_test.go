@@ -284,12 +284,8 @@ func TestBackupPage(t *testing.T) {
 	})
 	token := decode[wire.Token](t, nodetest.Request(t, http.MethodPost, base+"/v1/tokens", `{"role":"admin"}`))
 
-	bin, dirs := t.TempDir(), t.TempDir()
-	for _, name := range []string{"snipdb", "snipctl"} {
-		if err := os.Symlink(proctest.Binary(t, name), filepath.Join(bin, name)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	bin := programs(t)
+	dirs := t.TempDir()
 	script := strings.NewReplacer("/mnt/backups", store, "2026-12-18T10:15:00Z", moment.Format(time.RFC3339Nano),
 		"BACKUP_ID", backupID).Replace(shellBlocks(t, page))
 	restored := 0

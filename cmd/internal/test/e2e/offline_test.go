@@ -180,9 +180,8 @@ func freeBasePort(t *testing.T) int {
 // deploy/run.sh is what `make run` runs. The second run uses the data of the first, without the model.
 func TestMakeRunTwice(t *testing.T) {
 	skipIfShort(t)
-	bin := filepath.Dir(proctest.Binary(t, "snipdb"))
+	bin := programs(t)
 	folder := t.TempDir()
-	proctest.Binary(t, "snipctl")
 	port := freeBasePort(t)
 	model := newModelServerAt(t, fmt.Sprintf("127.0.0.1:%d", port+89)).forMakeRun()
 	for run, want := range [][]string{
