@@ -156,12 +156,15 @@ func TestLargestPageOfAnotherShard(t *testing.T) {
 		})
 	}
 	importAll(t, c.Nodes[0], collection, documents)
+	// Under the race detector, moving 64 MiB between two nodes takes longer than the default timeout.
+	const timeout = "60s"
+	pages := url.Values{"limit": {"1000"}, "timeout": {timeout}}
 	for _, n := range c.Nodes { // the owner's shard is remote for one of them
-		if got := len(listAll(n, collection, url.Values{"limit": {"1000"}}, map[string]any{})); got != len(ids) {
+		if got := len(listAll(n, collection, pages, map[string]any{})); got != len(ids) {
 			t.Errorf("%s lists %d documents", n.ID, got)
 		}
 		var page wire.DocumentList
-		n.Must(http.StatusOK, http.MethodPost, collection+"/list", map[string]any{"ids": ids}, &page)
+		n.Must(http.StatusOK, http.MethodPost, collection+"/list?timeout="+timeout, map[string]any{"ids": ids}, &page)
 		if len(page.Items) == 0 || page.Items[0].ID != ids[0] {
 			t.Errorf("%s returns %d documents by id", n.ID, len(page.Items))
 		}
