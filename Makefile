@@ -325,7 +325,7 @@ released-data: setup ## store a data directory of the last release or FROM=v0.1.
 # clients and of older releases.
 race: setup ## run the Go tests with the race detector, also against servers built with it
 	go test -race -count 1 -short -timeout 30m -run . $$(go list ./... | grep -vxF $$(go list $(E2E)))
-	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 60m -run . -skip '$(call steps,skip test-clients test-older)' \
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 2h -run . -skip '$(call steps,skip test-clients test-older)' \
 		$(HARNESSES)/proctest $(E2E)
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
