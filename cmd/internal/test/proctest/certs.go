@@ -43,7 +43,7 @@ func (c *Cluster) createCA() {
 		c.tb.Fatal(err)
 	}
 	transport := &http.Transport{TLSClientConfig: files.Config().Clone(), ForceAttemptHTTP2: true}
-	c.client = &http.Client{Timeout: requestWait, Transport: transport, CheckRedirect: http1.CheckRedirect}
+	c.client = &http.Client{Timeout: requestWait(), Transport: transport, CheckRedirect: http1.CheckRedirect}
 	c.tb.Cleanup(transport.CloseIdleConnections)
 	if err := os.WriteFile(c.rootTokenFile(), []byte(rootToken), 0o600); err != nil {
 		c.tb.Fatal(err)

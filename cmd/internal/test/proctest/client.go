@@ -17,11 +17,16 @@ import (
 )
 
 // requestWait bounds one request of a test.
-const requestWait = 20 * time.Second
+func requestWait() time.Duration {
+	if WithRaceDetector() {
+		return Timeout // such a server needs over ten seconds for 64 MiB of JSON
+	}
+	return 20 * time.Second
+}
 
 // http1 follows no redirects, so that a test sees the 307, and retries nothing.
 var http1 = &http.Client{
-	Timeout:       requestWait,
+	Timeout:       requestWait(),
 	Transport:     &http.Transport{MaxIdleConnsPerHost: 128, IdleConnTimeout: 10 * time.Second},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
