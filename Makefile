@@ -321,8 +321,8 @@ released-data: setup ## store a data directory of the last release or FROM=v0.1.
 
 # With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
 # its test. The detector doesn't see into RocksDB, which is C++. The first command leaves out the end-to-end tests,
-# because under the detector each of them needs the whole machine. The second runs them one at a time, except those of
-# clients and of older releases.
+# because under the detector each of them needs the whole machine. The second runs them one at a time, and skips those
+# of clients and of older releases.
 race: setup ## run the Go tests with the race detector, also against servers built with it
 	go test -race -count 1 -short -timeout 30m -run . $$(go list ./... | grep -vxF $$(go list $(E2E)))
 	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 2h -run . -skip '$(call steps,skip test-clients test-older)' \
