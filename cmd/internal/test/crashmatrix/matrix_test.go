@@ -10,7 +10,7 @@
 //  4. All nodes stop cleanly. They leave no temporary files, 1. holds for each of them, and replaying their
 //     logs to the same index gives the same state.
 //
-// `make test-full` runs the rows that are marked quick, with a fixed seed. The whole matrix takes a quarter of an hour:
+// `make test-full` runs the rows that are marked quick, with a fixed seed. The whole matrix takes half an hour:
 //
 //	make crash-matrix                    every row; SEED=7 for the same moments again
 //	make crash-matrix POINT=pointer      the rows whose names match the pattern
