@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	"fmt"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/failpoint"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // once runs a command at most once per idempotency key. The result is stored in the same
@@ -21,7 +21,7 @@ func (e *entry) once(c *command.Command, seq uint32) (*command.Result, error) {
 	}
 	if n := len(idem.GetKey()); n == 0 || n > MaxKeyBytes || len(idem.GetRequestHash()) > MaxHashBytes {
 		return e.refused(command.Outcome_INVALID,
-			fmt.Sprintf("an idempotency key has 1 to %d bytes, this one has %d", MaxKeyBytes, n)), nil
+			snippet.Sprintf("an idempotency key has 1 to %d bytes, this one has %d", MaxKeyBytes, n)), nil
 	}
 	key := sha256.Sum256([]byte(idem.GetKey()))
 	row, err := e.b.Idempotency(key)

@@ -176,7 +176,7 @@ func (f *FSM) install(source io.ReadCloser) (meta snapshot.Meta, err error) {
 	failpoint.Hit(failpoint.RestoreCopied)
 	err = f.store.Install(scratch, func(at storage.Position, clusterID string) error {
 		if clusterID != meta.ClusterID {
-			return fmt.Errorf("the state is of cluster %q, the snapshot says %q: %w",
+			return fmt.Errorf("the state is of cluster %+q, the snapshot says %+q: %w",
 				clusterID, meta.ClusterID, snapshot.ErrCluster)
 		}
 		if at.Index > meta.Index || at.Term > meta.Term {

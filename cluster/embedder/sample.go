@@ -39,7 +39,7 @@ func digestOf(sample *embeddedText) sampleDigest {
 	if sample == nil {
 		return sampleDigest{}
 	}
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %x", sample.title, sample.content, []byte(sample.vector)))
+	return sha256.Sum256(fmt.Appendf(nil, "%+q %+q %x", sample.title, sample.content, []byte(sample.vector)))
 }
 
 var errVectorsReplaced = errors.New("the vectors are being replaced")

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // File is a file in a folder.
@@ -153,7 +155,9 @@ func (o *Options) hashFile(name string, kindVersion int) string {
 	}
 	defer file.Close()
 	h := sha256.New()
-	fmt.Fprintf(h, "%d %d %d %q %q %q %q\n", version+kindVersion, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
+	options := snippet.Sprintf("%d %d %d %q %q %q %q\n",
+		version+kindVersion, o.Target, o.Window, o.Encoding, o.Kind, o.ID, o.Title)
+	h.Write([]byte(options))
 	if _, err := io.Copy(h, file); err != nil {
 		return ""
 	}

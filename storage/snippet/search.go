@@ -2,7 +2,6 @@ package snippet
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 )
@@ -22,7 +21,7 @@ type Indexing struct {
 type DimensionError struct{ Have, Want int }
 
 func (e *DimensionError) Error() string {
-	return fmt.Sprintf("the vector has %d values, the collection's vectors have %d", e.Have, e.Want)
+	return Sprintf("the vector has %d values, the collection's vectors have %d", e.Have, e.Want)
 }
 
 // ErrSlow means that the search didn't end before the deadline.
@@ -295,15 +294,15 @@ func (s *Search) Normalize() error {
 		return fieldErrorf("ids", "may have at most %d entries, it has %d", MaxSearchIDs, len(s.IDs))
 	}
 	for i, id := range s.IDs {
-		if err := ValidateID(fmt.Sprintf("ids[%d]", i), id); err != nil {
+		if err := ValidateID(Sprintf("ids[%d]", i), id); err != nil {
 			return err
 		}
 	}
 	for i, o := range s.Owners {
 		if o.IsZero() {
-			return fieldErrorf(fmt.Sprintf("owners[%d]", i), "needs a type and an id")
+			return fieldErrorf(Sprintf("owners[%d]", i), "needs a type and an id")
 		}
-		if err := ValidateOwner(fmt.Sprintf("owners[%d]", i), o); err != nil {
+		if err := ValidateOwner(Sprintf("owners[%d]", i), o); err != nil {
 			return err
 		}
 	}

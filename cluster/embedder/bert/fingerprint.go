@@ -69,7 +69,7 @@ func describeFiles(ctx context.Context, source *hub.Source, c *config) (files, e
 // SettingsFingerprint identifies all that decides the vectors besides the weights: the network's configuration, the
 // tokenizer, the pooling, the prompts, the token limits and the dimensions. documentPrefix is the one in use.
 func (e *Encoder) SettingsFingerprint(documentPrefix string) string {
-	digest := sha256.Sum256(fmt.Appendf(nil, "%x %q %s %t %t %x %x %d %d %d",
+	digest := sha256.Sum256(fmt.Appendf(nil, "%x %+q %s %t %t %x %x %d %d %d",
 		e.files.digest, e.overridden, e.pooling, e.normalize, e.lowerCase, e.queryPrefix, documentPrefix,
 		e.queryTokens, e.maxTokens, e.dimensions))
 	return fmt.Sprintf("%x", digest[:4])

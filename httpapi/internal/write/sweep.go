@@ -112,7 +112,7 @@ func (o *Operation) findDocuments(
 		return found, err
 	}
 	// Identical requests belong to the same sweep.
-	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %q %x", coll.ID, q.Owner, requestHash))
+	sweep := sha256.Sum256(fmt.Appendf(nil, "%d %+q %x", coll.ID, q.Owner, requestHash))
 	found.end = o.w.sweeps.take(sweep, time.Now())
 	q.Order = snippet.ByUpdated
 	q.Cursor = found.end.cursor

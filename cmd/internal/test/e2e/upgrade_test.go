@@ -47,7 +47,7 @@ var nextRelease = []struct{ file, old, new string }{
 	}
 	$0`},
 	{"fsm/exactlyonce.go", "// once runs a command", "var firstNewRow sync.Once\n\n$0"},
-	{"fsm/exactlyonce.go", `"fmt"`, "$0\n\t\"sync\""},
+	{"fsm/exactlyonce.go", `"crypto/sha256"`, "$0\n\t\"sync\""},
 	{"fsm/format.go", "if len(row) < 2 || row[0] != rowVersion", `if len(row) > 2 && row[0] == 'N' {
 		row = row[2+row[1]:]
 	}
