@@ -76,6 +76,11 @@ func (x *exchange) fail(err error) {
 	if seconds > 0 {
 		h.Set("Retry-After", strconv.Itoa(seconds))
 	}
+	if !x.bodyRead && x.sent.ContentLength < 0 {
+		// To reuse the connection, net/http would read a chunked body before it sends the header. Go 1.27 then closes
+		// the body even if more is coming, and transport.Linger couldn't read the rest.
+		x.endConnection()
+	}
 	switch e.Code {
 	case wire.CodeBodyTooLarge:
 		x.endConnection()
