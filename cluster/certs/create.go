@@ -134,7 +134,7 @@ func issue(
 	}
 	if time.Now().After(ca.NotAfter) {
 		return expires, fmt.Errorf("the CA in %s expired at %s; make a new one with snipdb cert create-ca, in another place, "+
-			"and renew all certificates with it: see \"Replace the CA\" in the manual's SECURITY.md",
+			"and renew all certificates with it: see \"Replace the CA\" in the manual's CERTIFICATES.md",
 			filepath.Join(dir, "ca.crt"), ca.NotAfter.Format(time.RFC3339))
 	}
 	certFile, keyFile := filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")

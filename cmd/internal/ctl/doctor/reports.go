@@ -67,7 +67,7 @@ var rules = map[string]rule{
 		fine:    "the nodes trust the same CA",
 		differ:  "the nodes have different CAs",
 		advice: "Certificates of every CA in a node's ca.crt work there. Finish \"Replace the CA\" in the manual's " +
-			"SECURITY.md, and copy the files of each step to all nodes.",
+			"CERTIFICATES.md, and copy the files of each step to all nodes.",
 	},
 	probe.Access: {
 		verdict: Warn,

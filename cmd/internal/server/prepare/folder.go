@@ -33,7 +33,7 @@ const (
 const adminName = "admin"
 
 // ifLost is the advice for a user who can't find the cluster's folder, or its CA.
-const ifLost = `If it is lost, follow "If prod is lost" in the manual's SECURITY.md`
+const ifLost = `If it is lost, follow "If prod is lost" in the manual's CERTIFICATES.md`
 
 // ownFile returns the name of the file with the user's settings for one node.
 func ownFile(id string) string { return "settings-" + id + ".yaml" }

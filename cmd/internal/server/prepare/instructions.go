@@ -30,7 +30,7 @@ func (p *plan) instructions() string {
 	}
 	if p.endsWithCA {
 		s.say("Warning: the certificates end when their CA expires, so --renew can't extend them.\n" +
-			`Before that day, follow "Replace the CA" in the manual's SECURITY.md.`)
+			`Before that day, follow "Replace the CA" in the manual's CERTIFICATES.md.`)
 	}
 	if count := len(p.inventory.inShard(p.targetShard())); len(p.nodes) > 0 && count%2 == 0 {
 		s.say("The shard %s has %d nodes, which survive no more failures than %d. Learners don't count.",
