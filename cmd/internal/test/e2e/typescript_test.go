@@ -64,7 +64,9 @@ func installTypeScriptClient(t *testing.T, client *apitest.Program, c *proctest.
 	user.Run(t, "sh", "-c", install+"snipdb-*.tgz")
 	compile := func(module, file string) {
 		// tsc checks the client's declarations, but not those that come with tsc itself.
-		user.Run(t, tsc, "--strict", "--skipDefaultLibCheck", "--target", "es2022", "--module", module, file)
+		// The checks are those that `tsc --init` turns on.
+		user.Run(t, tsc, "--strict", "--noUncheckedIndexedAccess", "--exactOptionalPropertyTypes",
+			"--skipDefaultLibCheck", "--target", "es2022", "--module", module, file)
 	}
 	compile("nodenext", "agent.ts")
 	user.Run(t, "sh", "-c", `node agent.js >output && grep '^coffee Ana drinks her coffee' output`)
