@@ -352,10 +352,7 @@ class Collection {
         const body = { text, owner: this.#scope.owner, ...(0, facts_js_1.rememberBody)(others) };
         const request = { path: "/remember", body, divisible: true, wait: Boolean(wait), timeout, signal };
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, request);
-        const read = (ids) => this.recall(undefined, { ids, history: true, maxTextBytes: 1, consistency: "linearizable", timeout, signal });
-        const reply = await this.#scope
-            .create({ method: "POST", ...request })
-            .catch(async (error) => this.#scope.create({ method: "POST", ...request, body: await (0, facts_js_1.bodyForOlderNode)(error, body, read) }));
+        const reply = await this.#scope.create({ method: "POST", ...request });
         await vectorWait.after(reply, [{ owner: reply.body.owner, ids: [reply.body.id] }]);
         return (0, facts_js_1.rememberedOf)(reply.body);
     }

@@ -1,13 +1,11 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.rememberBody = rememberBody;
-exports.bodyForOlderNode = bodyForOlderNode;
 exports.rememberedOf = rememberedOf;
 exports.recallBody = recallBody;
 exports.factsOf = factsOf;
 const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
-const errors_js_1 = require("./errors.js");
 const values_js_1 = require("./values.js");
 const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
 function rememberBody({ replaces, keepPermanent, tags, id, new: absent, ...others }) {
@@ -20,26 +18,6 @@ function rememberBody({ replaces, keepPermanent, tags, id, new: absent, ...other
         if_absent: absent,
         ...(0, documents_js_1.toJSON)(others),
     };
-}
-const maxDays = 36_500;
-async function bodyForOlderNode(error, body, read) {
-    const refused = error instanceof errors_js_1.SnipdbError && error.code === "invalid_json" && error.outcome === "not_applied";
-    if (!refused || error.field !== "keep_permanent" || !(await isPermanent(body, read)))
-        throw error;
-    return { ...body, keep_permanent: undefined, days: maxDays + 1 };
-}
-async function isPermanent({ days, replaces }, read) {
-    if (days)
-        return days > maxDays;
-    try {
-        const replaced = await read(replaces);
-        return replaced.length === 0 || replaced.some((fact) => !fact.expiresAt);
-    }
-    catch (error) {
-        if (error instanceof errors_js_1.SnipdbError)
-            return false;
-        throw error;
-    }
 }
 function rememberedOf({ similar = [], lost, ...json }) {
     const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
