@@ -13,6 +13,14 @@ STATIC       = -linkmode external -extldflags "-static$(if $(LIBC), -B$(abspath 
 GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
 FUZZ_TIME   ?= 10s
 
+# If the installed Go is later than the tested series, the go command downloads the newest tested version. A toolchain
+# that the user has chosen stays.
+TOOLCHAIN          := $(dir $(lastword $(MAKEFILE_LIST)))deploy/toolchain.sh
+SELECTED_TOOLCHAIN := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' $(TOOLCHAIN) select)
+ifneq ($(SELECTED_TOOLCHAIN),)
+export GOTOOLCHAIN := $(SELECTED_TOOLCHAIN)
+endif
+
 # LIBC is a folder with another build of glibc to link the server with, which the LGPL entitles its users to.
 LIBC   :=
 PYTHON := python3
@@ -36,8 +44,10 @@ ARCH  :=
 CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 
 # The last released version: the newest tag, or this commit as long as there is no tag. A cluster must be able to
-# upgrade from it, and its golden files must not change.
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 2>/dev/null),b1374b1)
+# upgrade from it, and its golden files must not change. An unchanged checkout of a tag is itself that release, so its
+# own tags don't count.
+OWN_TAGS      = $(shell git diff --quiet HEAD 2>/dev/null && git tag --points-at HEAD)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 $(addprefix --exclude=,$(OWN_TAGS)) 2>/dev/null),dd55434)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -127,13 +137,14 @@ release: ## test and tag a release: VERSION=v0.1.0
 	.ci/run
 	CI=true $(MAKE) --no-print-directory upgrade
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
-	@echo "now: git push origin $(VERSION); then add it to RELEASES.md, and run make released-data"
+	@$(TOOLCHAIN) check
+	@echo "now: git push origin $(VERSION); then add it to RELEASES.md, and run make released-data FROM=$(VERSION)"
 
 ##@ Check a change
 
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs and sums up. Each step is also a
 # target of its own. cluster/TESTING.md describes them.
-LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript lint-shell
+LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-other-go lint-python lint-typescript lint-shell
 TEST_STEPS := test-unit test-timed test-cluster test-smoke
 FULL_STEPS := test-long test-e2e test-clients test-models test-chaos test-crash test-mutants test-race
 
@@ -188,7 +199,8 @@ GROWN     := $(HARNESSES)/compare/grown
 # A directive such as //test:shards assigns a test to a step: see $(HARNESSES)/steps. TESTS expands to the arguments
 # that select the tests of the current target. They would fill a screen, so commands that use TESTS aren't echoed. Every
 # test command needs a -run flag: without it, only the tests of the fast steps run (see storage/teststep).
-steps = $(or $(shell go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS) test-arm64' $1), \
+# make doesn't export its variables to $(shell), so GOTOOLCHAIN is passed on.
+steps = $(or $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS) test-arm64' $1), \
 	$(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
 
@@ -264,6 +276,14 @@ lint-vuln:
 	if [[ $$version != *'DB updated'* ]]; then \
 		echo "govulncheck: its database at https://vuln.go.dev can't be reached" $(SKIPPED); exit 0; fi; \
 	go run $(GOVULNCHECK) -tags '$(TAGS)' ./...
+
+# The other steps use the installed Go. This one compiles with the other tested series, and runs the tests that pin what
+# depends on Unicode's tables.
+lint-other-go:
+	@set -e; other=$$($(TOOLCHAIN) other); export GOTOOLCHAIN=$$other; \
+	if ! go version; then echo "$$other: the go command can't download it" $(SKIPPED); exit 0; fi; \
+	go build ./...; \
+	go test -count 1 -vet=off -run 'TestUnicodeIs|TestCharacterTables' ./storage/snippet ./storage/text ./fsm
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:

@@ -143,6 +143,14 @@ jobs:
           done
           (cd assets && sha256sum -- *) >SHA256SUMS
           manual=$GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/deploy/manual
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "snipdb $GITHUB_REF_NAME" \
-            --notes "The manual says how to [install]($manual/INSTALL.md) and [upgrade]($manual/UPGRADE.md)." \
-            assets/* SHA256SUMS
+          # GitHub allows several drafts for one tag, so a repeated job must reuse the draft that it has made.
+          is_draft=$(gh release list --limit 1000 --json tagName,isDraft \
+            --jq '.[] | select(.tagName == env.GITHUB_REF_NAME) | .isDraft')
+          if [ -z "$is_draft" ]; then
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "snipdb $GITHUB_REF_NAME" \
+              --notes "The manual says how to [install]($manual/INSTALL.md) and [upgrade]($manual/UPGRADE.md)."
+          elif [ "$is_draft" != true ]; then
+            echo "$GITHUB_REF_NAME is published, or has several drafts, so no file is replaced" >&2
+            exit 1
+          fi
+          gh release upload "$GITHUB_REF_NAME" --clobber assets/* SHA256SUMS

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Packs bin/snipdb and bin/snipctl for the Makefile's targets of the same names, which set BUILD_FLAGS and PYTHON:
 #
-#   deploy/package/build.sh wheel|package|image-files|source VERSION [arm64]
+#   deploy/package/build.sh wheel|package|image-files|source|release VERSION [arm64]
 #
 #   wheel         bin/wheel: one wheel with the programs and the Python client. It has a folder of its own, because
 #                 bin/packages/snipdb-*.whl must match the client alone
@@ -9,6 +9,7 @@
 #                 of the Python and TypeScript clients. Also bin/wheel
 #   image-files   bin/image: the files of the container image, from which deploy/Dockerfile makes its own
 #   source        bin/source: the sources that the LGPL and the MPL ask a distributor of the programs to offer
+#   release       packs nothing, and prints the version that the packages of VERSION get; for pip_backend.py
 #
 # With arm64, it packs the cross-compiled programs in bin/arm64, and the folders are in bin/arm64. The man pages
 # and completions still come from the programs in bin, which run on this machine.
@@ -29,7 +30,7 @@ fail() {
   exit 1
 }
 
-# release prints a version that Debian and RPM can order. A build between two releases is newer than the first one;
+# release prints a version that Debian, RPM and pip can order. A build between two releases is newer than the first one;
 # one without any release has its date.
 release() {
   if [[ $1 =~ ^v?([0-9]+\.[0-9]+\.[0-9]+)(-(.*))?$ ]]; then
@@ -120,7 +121,7 @@ image() {
 # full_wheel makes the wheel with the staged programs and the Python client.
 full_wheel() {
   empty_folder "$programs/wheel"
-  "$PYTHON" deploy/package/wheels.py snipdb "$version" "$arch" "$1/usr/bin" "$notices" "$programs/wheel"
+  "$PYTHON" deploy/package/wheels.py snipdb "$release" "$arch" "$1/usr/bin" "$notices" "$programs/wheel"
 }
 
 # wheels makes the two wheels with the staged programs, and those of the Python client and the frameworks.
@@ -233,4 +234,4 @@ main() {
   esac
 }
 
-main
+if [ "$target" = release ]; then release "$version"; else main; fi

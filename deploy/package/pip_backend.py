@@ -22,10 +22,10 @@ class UnsupportedOperation(Exception):
 
 def prepare_metadata_for_build_wheel(metadata_directory, config_settings=None):
     """Let pip resolve the dependencies before the compilation, which takes minutes."""
-    version = set_up()
-    info = Path(metadata_directory, f"snipdb-{wheels.full_version(version)}.dist-info")
+    release = run("bash", "deploy/package/build.sh", "release", set_up(), stdout=subprocess.PIPE).strip()
+    info = Path(metadata_directory, f"snipdb-{wheels.full_version(release)}.dist-info")
     info.mkdir()
-    (info / "METADATA").write_text(wheels.metadata("snipdb", version), "utf-8")
+    (info / "METADATA").write_text(wheels.metadata("snipdb", release), "utf-8")
     return info.name
 
 

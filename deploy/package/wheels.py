@@ -55,7 +55,8 @@ def client_project() -> dict:
 def full_version(build: str) -> str:
     """Return the client's version, with that of the programs as its local part.
 
-    The local part makes pip replace both the client alone and the wheel of another commit.
+    The local part makes pip replace both the client alone and the wheel of an earlier commit. That needs a version of
+    the programs that grows, as `build.sh release` prints it: a commit's hash alone may be lower than an earlier one.
     """
     client = re.search(r'^__version__ = "(.*)"', (CLIENT / "src/snipdb/_cluster.py").read_text("utf-8"), re.M)[1]
     parts = [str(int(part)) if part.isdigit() else part for part in re.findall("[a-z0-9]+", build.lower())]

@@ -34,7 +34,9 @@ provide() {
 package_last_release() {
   git clone --quiet --no-checkout . "$scratch"
   git -C "$scratch" checkout --quiet "$LAST_RELEASE"
-  make -C "$scratch" package VERSION="$LAST_RELEASE" PYTHON=false # no wheels
+  # A release may not compile with a later Go than its own.
+  GOTOOLCHAIN=$(sed -n 's/^go /go/p' "$scratch/go.mod") \
+    make -C "$scratch" package VERSION="$LAST_RELEASE" PYTHON=false # no wheels
   cp "$scratch"/bin/packages/*.deb "$1"
 }
 

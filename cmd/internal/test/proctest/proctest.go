@@ -157,10 +157,12 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 		return "", fmt.Errorf("proctest: %w", err)
 	}
 	defer lock.Close()
-	cmd := exec.Command("go", slices.Concat([]string{"build"}, BuildFlags(tags...), flags,
+	cmd, err := GoCommand(sources, slices.Concat([]string{"build"}, BuildFlags(tags...), flags,
 		[]string{"-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
-	cmd.Dir = sources
-	cmd.Env = append(os.Environ(), commands[name])
+	if err != nil {
+		return "", err
+	}
+	cmd.Env = append(cmd.Env, commands[name])
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)
 	}

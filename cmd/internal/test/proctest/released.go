@@ -1,8 +1,13 @@
 package proctest
 
 import (
+	"fmt"
+	"go/version"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -39,6 +44,35 @@ func ReleasedProgram(tb testing.TB, name, release string) string {
 	}
 	return built.paths[key]
 }
+
+// GoCommand returns a go command that runs in the folder of a Checkout, or here if that is "".
+//
+// A release may not compile with a later series of Go, and its users haven't built it with one. So the command switches
+// to the version in the release's go.mod, unless the tests were compiled with the same series.
+func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
+	cmd := exec.Command("go", args...)
+	cmd.Dir = checkout
+	cmd.Env = cmd.Environ()
+	if checkout == "" {
+		return cmd, nil
+	}
+	goMod, err := os.ReadFile(filepath.Join(checkout, "go.mod"))
+	if err != nil {
+		return nil, fmt.Errorf("proctest: %w", err)
+	}
+	line := goLine.FindSubmatch(goMod)
+	if line == nil {
+		return nil, fmt.Errorf("proctest: the go.mod in %s names no version of Go", checkout)
+	}
+	toolchain := "go" + string(line[1])
+	testsToolchain, _, _ := strings.Cut(runtime.Version(), " ") // experiments may follow
+	if version.Lang(toolchain) != version.Lang(testsToolchain) {
+		cmd.Env = append(cmd.Env, "GOTOOLCHAIN="+toolchain)
+	}
+	return cmd, nil
+}
+
+var goLine = regexp.MustCompile(`(?m)^go (\S+)`)
 
 // repository returns the top folder of the git repository. It skips the test if the sources aren't in one.
 func repository(tb testing.TB) string {

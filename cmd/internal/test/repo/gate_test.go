@@ -234,25 +234,15 @@ func TestEveryStepRunsItsTests(t *testing.T) {
 
 // Scripts of users may call any target of the last release.
 func TestReleasedTargetsAndScriptsStay(t *testing.T) {
-	release, err := exec.Command("make", "--silent", "--no-print-directory", "last-release").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	git := func(args ...string) string {
-		out, err := exec.Command("git", args...).Output()
-		if err != nil {
-			t.Skipf("this copy of the source lacks the last release: %v", err)
-		}
-		return string(out)
-	}
-	commit := strings.TrimSpace(string(release))
+	commit := releaseToCompare(t)
 	makefile := read(t, "Makefile")
-	for _, target := range regexp.MustCompile(`(?m)^[a-z0-9-]+:`).FindAllString(git("show", commit+":Makefile"), -1) {
+	released := git(t, "show", commit+":Makefile")
+	for _, target := range regexp.MustCompile(`(?m)^[a-z0-9-]+:`).FindAllString(released, -1) {
 		if !strings.Contains(makefile, "\n"+target) {
 			t.Errorf("the Makefile lacks the released target %s", target)
 		}
 	}
-	for name := range strings.FieldsSeq(git("ls-tree", "-r", "--name-only", commit, "deploy")) {
+	for name := range strings.FieldsSeq(git(t, "ls-tree", "-r", "--name-only", commit, "deploy")) {
 		if _, err := os.Stat(name); err != nil && path.Ext(name) == ".sh" {
 			t.Errorf("a released script is gone: %v", err)
 		}

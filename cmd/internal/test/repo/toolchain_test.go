@@ -1,0 +1,93 @@
+package repo_test
+
+import (
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+// testedGo returns the versions of Go in go.mod and in deploy/toolchain.sh.
+func testedGo(t *testing.T) (oldest, newest string) {
+	t.Helper()
+	oldest = "go" + regexp.MustCompile(`(?m)^go (\S+)`).FindStringSubmatch(read(t, "go.mod"))[1]
+	newest = regexp.MustCompile(`(?m)^readonly newest=(\S+)`).FindStringSubmatch(read(t, "deploy/toolchain.sh"))[1]
+	return oldest, newest
+}
+
+// withFakeGo returns a PATH whose go command has a version, and a setting of GOTOOLCHAIN in its own files. The latest
+// release that it knows of is in the variable LATEST, and it can't download anything if OFFLINE is set.
+func withFakeGo(t *testing.T, version, setting string) string {
+	t.Helper()
+	dir := t.TempDir()
+	fake(t, dir, "go", `toolchain=${GOTOOLCHAIN:-`+setting+`}
+case $toolchain in go*) version=$toolchain ;; *) version='`+version+`' ;; esac
+case $* in
+"env GOTOOLCHAIN") echo "$toolchain" ;;
+"env GOVERSION") echo "$version" ;;
+list*) [ -z "$OFFLINE" ] && echo "$LATEST" ;;
+esac`)
+	return "PATH=" + dir + ":" + os.Getenv("PATH")
+}
+
+func TestMakeSwitchesOnlyAnUntestedGoThatTheUserHasNotChosen(t *testing.T) {
+	oldest, newest := testedGo(t)
+	for name, row := range map[string]struct {
+		installed, setting, variable, argument string
+		want                                   string
+		warns                                  bool
+	}{
+		"the oldest series":       {installed: oldest + "9", setting: "auto", want: oldest + "9"},
+		"the newest series":       {installed: newest + "9", setting: "auto", want: newest + "9"},
+		"a later series":          {installed: "go1.100.1", setting: "auto", want: newest},
+		"a release candidate":     {installed: "go1.100rc1", setting: "auto", want: newest},
+		"with an experiment":      {installed: "go1.100.1 X:nodwarf5", setting: "auto", want: newest},
+		"chosen with go env -w":   {installed: "go1.100.1", setting: "local", want: "go1.100.1", warns: true},
+		"tested and chosen":       {installed: newest, setting: "local", want: newest},
+		"chosen with a variable":  {installed: "go1.100.1", setting: "auto", variable: "GOTOOLCHAIN=" + oldest, want: oldest},
+		"chosen with an argument": {installed: "go1.100.1", setting: "auto", argument: "GOTOOLCHAIN=" + oldest, want: oldest},
+	} {
+		args := []string{"--silent", "--eval", "which-go: ; @go env GOVERSION", "which-go"}
+		cmd := exec.Command("make", append(args, strings.Fields(row.argument)...)...)
+		cmd.Env = []string{withFakeGo(t, row.installed, row.setting), row.variable}
+		var warning strings.Builder
+		cmd.Stderr = &warning
+		out, err := cmd.Output()
+		if err != nil || string(out) != row.want+"\n" || strings.Contains(warning.String(), newest) != row.warns {
+			t.Errorf("%s: make uses %q, want %s: %v %s", name, out, row.want, err, &warning)
+		}
+	}
+}
+
+func TestTheGateAlsoCompilesWithTheOtherTestedSeries(t *testing.T) {
+	oldest, newest := testedGo(t)
+	for installed, want := range map[string]string{oldest + "9": newest, newest + "9": oldest} {
+		out, err := script("toolchain.sh other", withFakeGo(t, installed, "auto"), "GOTOOLCHAIN=")
+		if err != nil || out != want+"\n" {
+			t.Errorf("beside %s, the gate uses %q, want %s: %v", installed, out, want, err)
+		}
+	}
+}
+
+func TestAReleaseSaysIfThereIsALaterSeriesOfGo(t *testing.T) {
+	_, newest := testedGo(t)
+	for variable, want := range map[string]string{
+		"LATEST=" + strings.TrimPrefix(newest, "go") + "9": `^$`,
+		"LATEST=1.100.0": `^go1.100.0 is out`,
+		"OFFLINE=true":   `^Can't look up`,
+	} {
+		out, err := script("toolchain.sh check", withFakeGo(t, newest, "auto"), variable)
+		if err != nil || !regexp.MustCompile(want).MatchString(out) {
+			t.Errorf("with %s, it says %q, want %s: %v", variable, out, want, err)
+		}
+	}
+}
+
+func TestSetupSaysHowToBuildIfTheTestedGoCannotBeDownloaded(t *testing.T) {
+	_, newest := testedGo(t)
+	out, err := script("setup.sh", withFakeGo(t, "go1.100.1", "auto"), "GOTOOLCHAIN="+newest, "OFFLINE=true", noApt)
+	if err == nil || !strings.Contains(out, "with the toolchain "+newest) || !strings.Contains(out, "GOTOOLCHAIN=local") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
