@@ -46,9 +46,9 @@ use_folder() {
   folder=${XDG_CACHE_HOME:-$cache}/snipdb/libraries-$arch-${checksum%% *}
   export CGO_CPPFLAGS="${CGO_CPPFLAGS:+$CGO_CPPFLAGS }-I$folder/include"
   export CGO_LDFLAGS="${CGO_LDFLAGS:--O2 -g} -L$folder/lib"
-  # Package storage links libstdc++.a, which is rarely installed on Fedora and some other systems. If it is missing, use
-  # a stand-in that links the shared library.
-  if compiler_lacks libstdc++.a; then CGO_LDFLAGS+=" -L$folder/shared-libstdc++"; fi
+  # Package storage links libstdc++.a, which is rarely installed on Fedora and some other systems. If it is missing, link
+  # the shared library, and let an empty archive stand in for the static one.
+  if compiler_lacks libstdc++.a; then CGO_LDFLAGS+=" -L$folder/empty-libstdc++ -l:libstdc++.so"; fi
 }
 
 # check_compiler fails with a clear message if the compiler's glibc or libstdc++ is too old for Debian's libraries.
@@ -72,6 +72,14 @@ unpack() {
   # Use the same flags as the Makefile, so that the build that follows can reuse the compiled standard library.
   GOOS='' GOARCH='' CGO_ENABLED=0 go -C "$root" run -trimpath -tags=netgo,osusergo -buildvcs=false \
     ./cmd/internal/unpack "$pins" "$arch" "$folder"
+}
+
+# add_empty_archive writes the stand-in that use_folder may name. An empty archive consists of its magic string.
+add_empty_archive() {
+  local archive=$folder/empty-libstdc++/libstdc++.a
+  if [ -e "$archive" ]; then return; fi
+  mkdir -p "${archive%/*}"
+  echo '!<arch>' >"$archive"
 }
 
 case $HOSTTYPE in
@@ -111,5 +119,6 @@ if ! are_installed; then
   check_compiler
   use_folder
   unpack
+  if compiler_lacks libstdc++.a; then add_empty_archive; fi
 fi
 exec "$@"

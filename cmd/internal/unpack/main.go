@@ -5,10 +5,9 @@
 //
 // LIST is deploy/libraries.txt. FOLDER appears whole or not at all, with these folders in it:
 //
-//	include            the headers of RocksDB
-//	lib                the static libraries
-//	licenses           the copyright file of each package, under the package's name
-//	shared-libstdc++   a libstdc++.a that stands for the shared library
+//	include    the headers of RocksDB
+//	lib        the static libraries
+//	licenses   the copyright file of each package, under the package's name
 //
 // Until FOLDER is complete, the downloaded packages are kept in a folder beside it, so that a run after a failure
 // doesn't download them again.
@@ -63,12 +62,6 @@ func run(list, arch, folder string, from servers) error {
 		if err := extract(deb, partial); err != nil {
 			return fmt.Errorf("%s: %w", p.path, err)
 		}
-	}
-	// This libstdc++.a is a linker script that redirects to the shared library. The linker reads any file that isn't an
-	// archive as a script.
-	script := strings.NewReader("INPUT(-l:libstdc++.so)\n")
-	if err := writeFile(filepath.Join(partial, "shared-libstdc++", "libstdc++.a"), script); err != nil {
-		return err
 	}
 	// If the folder exists, another build has unpacked the same files meanwhile.
 	if err := os.Rename(partial, folder); err != nil && !os.IsExist(err) {

@@ -89,9 +89,7 @@ func TestAPackageComesFromTheFirstServerThatHasIt(t *testing.T) {
 				t.Fatalf("%s: %v", name, err)
 			}
 		}
-		want := []string{
-			"x/include/rocksdb/c.h", "x/lib/libx.a", "x/licenses/libx-dev", "x/shared-libstdc++/libstdc++.a",
-		}
+		want := []string{"x/include/rocksdb/c.h", "x/lib/libx.a", "x/licenses/libx-dev"}
 		if got := filesIn(t, cache); !slices.Equal(got, want) {
 			t.Errorf("%s: unpacked %q, want %q", name, got, want)
 		}

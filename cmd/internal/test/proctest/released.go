@@ -2,12 +2,10 @@ package proctest
 
 import (
 	"fmt"
-	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 )
@@ -47,8 +45,8 @@ func ReleasedProgram(tb testing.TB, name, release string) string {
 
 // GoCommand returns a go command that runs in the folder of a Checkout, or here if that is "".
 //
-// A release may not compile with a later series of Go, and its users haven't built it with one. So the command switches
-// to the version in the release's go.mod, unless the tests were compiled with the same series.
+// A release may not compile with a later Go, even of the same series. So the command uses the version in the release's
+// go.mod, and downloads it if necessary.
 func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = checkout
@@ -64,11 +62,7 @@ func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
 	if line == nil {
 		return nil, fmt.Errorf("proctest: the go.mod in %s names no version of Go", checkout)
 	}
-	toolchain := "go" + string(line[1])
-	testsToolchain, _, _ := strings.Cut(runtime.Version(), " ") // experiments may follow
-	if version.Lang(toolchain) != version.Lang(testsToolchain) {
-		cmd.Env = append(cmd.Env, "GOTOOLCHAIN="+toolchain)
-	}
+	cmd.Env = append(cmd.Env, "GOTOOLCHAIN=go"+string(line[1]))
 	return cmd, nil
 }
 

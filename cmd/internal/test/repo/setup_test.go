@@ -98,7 +98,7 @@ func TestMakeBuildsWithTheLibrariesThatTheSystemLacks(t *testing.T) {
 	}{
 		"Debian 12": {debian12, `,`, true},
 		"Ubuntu":    {ubuntu, `-I` + folder + `/include,-O2 -g -L` + folder + `/lib`, true},
-		"Fedora":    {fedora, `-I\S+,-O2 -g -L\S+ -L` + folder + `/shared-libstdc\+\+`, false},
+		"Fedora":    {fedora, `-I\S+,-O2 -g -L\S+ -L` + folder + `/empty-libstdc\+\+ -l:libstdc\+\+\.so`, false},
 	} {
 		dir := t.TempDir()
 		fake(t, dir, "go", `echo "<$CGO_CPPFLAGS,$CGO_LDFLAGS> $*"`)
@@ -218,5 +218,23 @@ func TestMakeRunTakesAnyFolder(t *testing.T) {
 		if out, err := cmd.CombinedOutput(); err != nil || string(out) != want {
 			t.Errorf("DIR=%s: %v: %q, want %q", folder, err, out, want)
 		}
+	}
+}
+
+// Package storage asks the linker for a static libstdc++. A system that lacks it must get the shared one.
+func TestASystemWithoutAStaticCxxLibraryLinksTheSharedOne(t *testing.T) {
+	programs(t, "g++", "readelf")
+	dir := t.TempDir()
+	fake(t, dir, "go", `for last; do :; done; mkdir -p "$last"`)
+	source := filepath.Join(dir, "main.cc")
+	if err := os.WriteFile(source, []byte("int main() { delete new int; }"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	link := fake(t, dir, "link", `cd "${0%/*}" &&
+g++ main.cc $CGO_LDFLAGS -O0 -Wl,--push-state -Wl,-Bstatic -lstdc++ -Wl,--pop-state && readelf --dynamic a.out`)
+	out, err := script("libraries.sh "+link,
+		"PATH="+dir+":"+os.Getenv("PATH"), "XDG_CACHE_HOME="+dir, "CXX="+fake(t, dir, "c++", fedora))
+	if err != nil || !strings.Contains(out, "libstdc++.so") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
