@@ -207,6 +207,7 @@ func startUpgrade(t *testing.T, old, next string, sharded bool) *rollingUpgrade 
 	}
 	u.nodes = slices.Clone(u.cluster.Nodes)
 	writeOldCollection(u.nodes[0])
+	createUnicodeCollection(u.nodes[0])
 	u.load = workload.New(t, u.nodes, clients)
 	u.load.Start()
 	return u
@@ -266,6 +267,9 @@ func (u *rollingUpgrade) run(newRow string) {
 	if report.Verdict != wire.StateAgreed {
 		t.Errorf("the nodes have different states: %+v", report)
 	}
+	if code, out := snipctl(t, u.nodes, "check", "consistency", "--deep"); code != 0 {
+		t.Errorf("the deep check ends with the exit code %d:\n%s", code, out)
+	}
 
 	n2.Stop()
 	n2.Binary = u.old
@@ -297,6 +301,7 @@ func (u *rollingUpgrade) replace(n *proctest.Node, server string) {
 	n.Binary = server
 	n.Start()
 	n.WaitReady()
+	storeRefusals(u.t, n)
 	u.load.WaitWrites(50)
 }
 
@@ -433,13 +438,19 @@ func putLargeMetadata(t *testing.T, n *proctest.Node, wantStatus int) string {
 	return putUnderLoad(t, n, "/v1/collections/large/docs/result-"+n.ID, doc, wantStatus)
 }
 
-// putUnderLoad writes a document, and returns the response's body. Under load, a large write may be shed or meet an
-// election, so it is retried with an idempotency key.
-func putUnderLoad(t *testing.T, n *proctest.Node, path string, doc any, wantStatus int) (body string) {
+// putUnderLoad writes a document, and returns the response's body.
+func putUnderLoad(t *testing.T, n *proctest.Node, path string, doc any, wantStatus int) string {
 	t.Helper()
-	key := rand.Text()
-	proctest.Eventually(t, n.ID+" answers a put of "+path, func() error {
-		answer, err := n.Do(t.Context(), http.MethodPut, path, doc, wire.HeaderIdempotencyKey, key)
+	return writeUnderLoad(t, n, http.MethodPut, path, doc, rand.Text(), wantStatus)
+}
+
+// writeUnderLoad returns the body of a write's response. Under load, a write may be shed or meet an election, so it is
+// retried with its idempotency key.
+func writeUnderLoad(t *testing.T, n *proctest.Node, method, path string, in any, key string, wantStatus int) string {
+	t.Helper()
+	var body string
+	proctest.Eventually(t, n.ID+" answers "+method+" "+path, func() error {
+		answer, err := n.Do(t.Context(), method, path, in, wire.HeaderIdempotencyKey, key)
 		if err != nil {
 			return err
 		}
@@ -447,7 +458,8 @@ func putUnderLoad(t *testing.T, n *proctest.Node, path string, doc any, wantStat
 			return fmt.Errorf("status %d: %s", answer.Status, answer.Body)
 		}
 		if answer.Status != wantStatus {
-			t.Fatalf("put %s at %s: status %d, want %d: %.500s", path, n.ID, answer.Status, wantStatus, answer.Body)
+			t.Fatalf("%s %s at %s: status %d, want %d: %.500s",
+				method, path, n.ID, answer.Status, wantStatus, answer.Body)
 		}
 		body = string(answer.Body)
 		return nil
