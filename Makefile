@@ -134,10 +134,10 @@ release: ## test and tag a release: VERSION=v0.1.0
 	@[ -e $(RELEASED_DATA)/$(LAST_RELEASE).tar.gz ] || \
 		{ echo "first add $(LAST_RELEASE) to RELEASES.md, and run make released-data"; exit 1; }
 	git diff --exit-code --find-renames=100% --diff-filter=MD $(LAST_RELEASE) -- $(GOLDEN)
+	@$(TOOLCHAIN) check
 	.ci/run
 	CI=true $(MAKE) --no-print-directory upgrade
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
-	@$(TOOLCHAIN) check
 	@echo "now: git push origin $(VERSION); then add it to RELEASES.md, and run make released-data FROM=$(VERSION)"
 
 ##@ Check a change

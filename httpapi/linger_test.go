@@ -76,6 +76,10 @@ func TestClientThatReadsAfterSendingGetsTheRefusal(t *testing.T) {
 			}
 		}
 	}
+	resp, err := follower.sendAllThenRead(t, "POST", "/v1/collections/c/import?redirect=true", wire.TypeNDJSON, size, true)
+	if err != nil || resp.StatusCode != http.StatusTemporaryRedirect || !resp.Close {
+		t.Errorf("a chunked import that is redirected: %v, %v", resp, err)
+	}
 	leader.onAdmit = func(int64, bool) error { return &contract.OverloadError{Reason: contract.QueueFull} }
 	for n, status := range map[*node]int{leader: 503, follower: 400} { // a follower reads the body first
 		for _, size := range []int{3 << 20, size} {
@@ -87,6 +91,20 @@ func TestClientThatReadsAfterSendingGetsTheRefusal(t *testing.T) {
 		resp, err := n.sendAllThenRead(t, "PUT", doc, wire.TypeJSON, 3<<20, false)
 		if err != nil || resp.StatusCode != status {
 			t.Errorf("a write that is refused: %v, %v", resp, err)
+		}
+	}
+}
+
+// Some clients send even an empty body in chunks. Only a body that is left unread costs the connection.
+func TestAChunkedBodyThatWasReadKeepsItsConnection(t *testing.T) {
+	leader, _ := startPair(t, nil)
+	for _, row := range []struct {
+		method string
+		size   int
+	}{{"PUT", 1}, {"DELETE", 0}, {"GET", 0}} {
+		resp, err := leader.sendAllThenRead(t, row.method, "/v1/collections/c/docs/d", wire.TypeJSON, row.size, true)
+		if err != nil || resp.Close {
+			t.Errorf("%s: %v, %v", row.method, resp, err)
 		}
 	}
 }

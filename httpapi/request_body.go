@@ -40,7 +40,9 @@ func (x *exchange) readBody() error {
 	}
 	limit := x.route.Body.Max
 	if limit == 0 {
-		return transport.RefuseBody(x.g.Writer, x.g.Request)
+		err := transport.RefuseBody(x.g.Writer, x.g.Request)
+		x.bodyRead = err == nil
+		return err
 	}
 	if x.route.Body.File {
 		limit = x.s.memory.FileLimit()

@@ -76,11 +76,6 @@ func (x *exchange) fail(err error) {
 	if seconds > 0 {
 		h.Set("Retry-After", strconv.Itoa(seconds))
 	}
-	if !x.bodyRead && x.sent.ContentLength < 0 {
-		// To reuse the connection, net/http would read a chunked body before it sends the header. Go 1.27 then closes
-		// the body even if more is coming, and transport.Linger couldn't read the rest.
-		x.endConnection()
-	}
 	switch e.Code {
 	case wire.CodeBodyTooLarge:
 		x.endConnection()
@@ -133,6 +128,11 @@ func (x *exchange) translate(err error) (e *apierr.Error, outcome string) {
 // send writes the header that every response has, and the body.
 func (x *exchange) send(status int, contentType string, content []byte) {
 	x.setHeaders()
+	if !x.bodyRead && x.sent.ContentLength < 0 {
+		// To reuse the connection, net/http would read a chunked body before it sends the header. Go 1.27 then closes
+		// the body even if more is coming, and transport.Linger couldn't read the rest.
+		x.endConnection()
+	}
 	h := x.g.Writer.Header()
 	if len(content) > 0 {
 		h.Set("Content-Type", contentType)

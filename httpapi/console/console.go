@@ -59,7 +59,7 @@ func Serve(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Vary", "Accept")
 	// After an upgrade, all files must be of the new release.
 	h.Set("Cache-Control", "no-cache")
-	h.Set("ETag", fmt.Sprintf("%q", fmt.Sprintf("%x", sha256.Sum256(content))[:16]))
+	h.Set("ETag", fmt.Sprintf("%+q", fmt.Sprintf("%x", sha256.Sum256(content))[:16]))
 	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 	return true
 }

@@ -153,7 +153,7 @@ func (r *importRun) isOutdated(ctx context.Context, doc *wire.DocumentInput, s w
 
 // compareSample reports whether a model's exported vectors are outdated, and tells the user of any difference.
 func (r *importRun) compareSample(model string, exported, made []float32) (isOutdated bool) {
-	subject := fmt.Sprintf("the vectors of the model %q", model)
+	subject := fmt.Sprintf("the vectors of the model %+q", model)
 	const leftOut = "note: %s are left out, because the collection's embedder gives a sample another vector: %s\n"
 	if len(exported) != len(made) {
 		fmt.Fprintf(r.stderr, leftOut, subject, fmt.Sprintf("it has %d dimensions, not %d", len(made), len(exported)))

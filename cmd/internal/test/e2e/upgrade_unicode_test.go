@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A release is built with its own series of Go, and this version with the Go of the tests. If the two differ, so may
+// A release is built with the Go in its go.mod, and this version with the Go of the tests. If the two differ, so may
 // their Unicode tables. That must not change the refusals that the nodes store.
 
 // unicode17 has an emoji and a letter that Go 1.27 knows, and Go 1.26 doesn't.

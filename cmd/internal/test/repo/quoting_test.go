@@ -39,8 +39,8 @@ func TestTheStateMachineFormatsStoredTextsWithoutTheCompilersTables(t *testing.T
 func TestHashesDontDependOnTheCompilersTables(t *testing.T) {
 	hashes := func(name string) bool { return strings.Contains(read(t, name), `"crypto/sha256"`) }
 	for _, call := range callsIn(t, hashes) {
-		makesBytes := call.function == "fmt.Appendf" || call.function == "fmt.Fprintf"
-		if makesBytes && quotingVerb.MatchString(call.arguments) {
+		quotes := strings.HasPrefix(call.function, "strconv.") || quotingVerb.MatchString(call.arguments)
+		if formatsText.MatchString(call.function) && quotes {
 			t.Errorf("%s: quote with snippet.Sprintf if a release has stored this hash, and otherwise with %%+q",
 				call.position)
 		}

@@ -52,7 +52,7 @@ func ServeModels(tb testing.TB) []string {
 	tb.Cleanup(server.Close)
 	config := "embedders:\n"
 	for _, name := range modelNames {
-		config += fmt.Sprintf("  %s: {url: %q, model: %s, dimensions: %d, batch: 4, concurrency: 1}\n",
+		config += fmt.Sprintf("  %s: {url: %+q, model: %s, dimensions: %d, batch: 4, concurrency: 1}\n",
 			name, server.URL+"/v1/embeddings", name, modelDimension)
 	}
 	file := filepath.Join(tb.TempDir(), "snipdb.yaml")
