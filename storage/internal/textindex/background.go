@@ -3,6 +3,7 @@ package textindex
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 )
 
@@ -24,6 +25,11 @@ func (w *Indexes) run(ctx context.Context) {
 		case <-w.recheck:
 		case request := <-w.purgeRequests:
 			w.servePurge(ctx, request)
+		case <-w.sweepWork:
+			if w.sweepDropped() == nil {
+				continue
+			}
+			// The sweep has failed. It is repeated by maintain, which logs the error and retries.
 		case request := <-w.signatureRequests:
 			if err := w.buildSignatureBlock(ctx, request); err != nil && ctx.Err() == nil {
 				w.log.Error("phrase searches stay slow: the texts for their signatures can't be read", "err", err)
@@ -83,13 +89,22 @@ func (w *Indexes) maintain(ctx context.Context) error {
 			again = again || did
 		}
 	}
-	w.mu.Lock()
-	dropped := w.dropped
-	w.dropped = false
-	w.mu.Unlock()
-	if dropped {
-		return w.sweep()
+	return w.sweepDropped()
+}
+
+// sweepDropped deletes the rows that the background goroutine has written for collections after their deletion.
+func (w *Indexes) sweepDropped() error {
+	w.mu.RLock()
+	dropped := slices.Clone(w.dropped)
+	w.mu.RUnlock()
+	for _, id := range dropped {
+		if err := w.sweep(id, id+1); err != nil {
+			return err
+		}
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dropped = slices.Delete(w.dropped, 0, len(dropped))
 	return nil
 }
 

@@ -122,8 +122,8 @@ func (w *Indexes) Committed(changes *Changes) {
 		delete(w.colls, id)
 		w.smallOwners.dropCollection(id)
 	}
-	w.dropped = true
-	w.wake()
+	w.dropped = append(w.dropped, changes.Dropped...)
+	trySend(w.sweepWork, struct{}{})
 }
 
 // collections creates the indexes of new collections.
@@ -140,7 +140,7 @@ func (c *commit) collections() error {
 			}
 			continue
 		}
-		x, err := newIndex(seen.ID, 1, seen.Analyzer, 0)
+		x, err := c.newIndex(seen.ID, 1, seen.Analyzer, 0)
 		if err != nil {
 			return err
 		}

@@ -83,8 +83,8 @@ func (w *Indexes) flush(ctx context.Context, x *Index) error {
 	w.keepSignatures(x, delta.Signatures())
 	x.keepVocabularyOfFlush(delta.Delta, segment)
 	return w.install(x, out, at, func(s *indexState) {
-		s.deltas = s.deltas[1:]
-		if segment.Bytes > 0 { // otherwise all its snippets were deleted
+		s.deltas = slices.Clone(s.deltas[1:]) // the old array would keep the flushed delta in memory
+		if segment.Bytes > 0 {                // otherwise all its snippets were deleted
 			s.segments = append(slices.Clone(s.segments), segment)
 		}
 	})
@@ -133,6 +133,9 @@ func (w *Indexes) flushFull(ctx context.Context) error {
 	}
 	defer w.flushingBytes.Store(0)
 	w.totalDeltaBytes.Add(int64(total) - counted) // Store would lose what a commit has added meanwhile
+	if len(full) > 0 {
+		w.signatureBytes(false) // for keepSignatures; one count serves all flushes, because it visits every collection
+	}
 	for _, x := range full {
 		if err := w.flush(ctx, x.Index); err != nil {
 			return err

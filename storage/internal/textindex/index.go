@@ -141,14 +141,20 @@ type Indexes struct {
 	// invalidatedBefore is the Raft index for which invalidateViewsBefore last incremented swaps.
 	invalidatedBefore atomic.Uint64
 
+	// analyzers are those of the commits, by name. The indexes share them, because each caches megabytes of words that
+	// no limit counts. Only newIndex uses the map.
+	analyzers map[string]*text.Analyzer
+
 	mu    sync.RWMutex
 	colls map[uint32]*collectionIndexes
-	// dropped is true after a collection was deleted. The background goroutine may have written rows for the collection
-	// since, which it must sweep.
-	dropped bool
+	// dropped has the ids of deleted collections. The background goroutine may have written rows for them since, which
+	// it must sweep.
+	dropped []uint32
 
 	// work wakes the background goroutine.
 	work chan struct{}
+	// sweepWork wakes it only for dropped, so that a deletion causes no visit to the other collections.
+	sweepWork chan struct{}
 	// recheck wakes the background goroutine while a merge or a rewrite waits for disk space, or a rewrite waits for
 	// deletions to end. Only that goroutine uses this field.
 	recheck <-chan time.Time
@@ -160,6 +166,8 @@ type Indexes struct {
 	// together take at most signatureLimit bytes.
 	signatureRequests chan signatureRequest
 	signatureLimit    atomic.Int64
+	// countedSignatureBytes is the last result of signatureBytes, plus the blocks that were added since.
+	countedSignatureBytes atomic.Int64
 	// These channels ask the background goroutine to build owner filters and dictionaries, and to load the indexes of
 	// small owners and the vocabularies.
 	ownerFilterRequests chan segmentRequest
@@ -204,7 +212,7 @@ func (c *collectionIndexes) all() []*Index {
 // Index is one index of one collection.
 type Index struct {
 	coll, build uint32
-	analyzer    *text.Analyzer // only for commits
+	analyzer    *text.Analyzer // only for commits; see Indexes.analyzers
 	name        string
 	// version is the text.Version of the texts in segments.
 	version uint32
@@ -251,10 +259,15 @@ type indexState struct {
 	tombstones *text.Tombstones
 }
 
-func newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error) {
-	a, err := text.New(analyzer)
-	if err != nil {
-		return nil, fmt.Errorf("textindex: create the index of collection %d: %w", coll, err)
+// newIndex returns an empty index. No other commit may run meanwhile.
+func (w *Indexes) newIndex(coll, build uint32, analyzer string, first uint64) (*Index, error) {
+	a := w.analyzers[analyzer]
+	if a == nil {
+		var err error
+		if a, err = text.New(analyzer); err != nil {
+			return nil, fmt.Errorf("textindex: create the index of collection %d: %w", coll, err)
+		}
+		w.analyzers[analyzer] = a
 	}
 	x := &Index{coll: coll, build: build, analyzer: a, name: analyzer, version: text.Version}
 	x.state.Store(&indexState{deltas: []*delta{newDelta(first)}, tombstones: text.NewTombstones()})

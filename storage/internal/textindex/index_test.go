@@ -23,7 +23,7 @@ func TestKeysHaveTheirReleasedBytes(t *testing.T) {
 // A search computes with the range of numbers several times, while commits add texts. After deletions and a restart,
 // the newest numbers of its view may have none.
 func TestNumbersOfASearchStayTheSame(t *testing.T) {
-	x, err := newIndex(1, 1, text.Standard, 0)
+	x, err := newFixture(t, Options{}).newIndex(1, 1, text.Standard, 0)
 	if err != nil {
 		t.Fatal(err)
 	}

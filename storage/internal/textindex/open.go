@@ -24,9 +24,11 @@ func Open(db Database, o Options) (*Indexes, error) {
 		hasRoom:             o.HasRoom,
 		log:                 o.Log,
 		colls:               map[uint32]*collectionIndexes{},
+		analyzers:           map[string]*text.Analyzer{},
 		segmentSnippets:     cmp.Or(chosenSnippets, deltaSnippets),
 		burstSnippets:       cmp.Or(chosenSnippets, burstDeltaSnippets),
 		work:                make(chan struct{}, 1),
+		sweepWork:           make(chan struct{}, 1),
 		stop:                stop,
 		done:                make(chan struct{}),
 		postings:            newPostingsCache(o.CacheBytes - o.CacheBytes/signatureShare),
@@ -73,19 +75,19 @@ func (w *Indexes) load() error {
 			return fmt.Errorf("textindex: load the index of collection %q: %w", list[i].Name, err)
 		}
 	}
-	return w.sweep()
+	return w.sweep(0, math.MaxUint32)
 }
 
-// sweep deletes the rows of deleted collections.
-func (w *Indexes) sweep() error {
+// sweep deletes the rows of the deleted collections with ids in [from, to).
+func (w *Indexes) sweep(from, to uint32) error {
 	v, err := w.db.View()
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	for id := uint32(0); ; id++ {
+	for id := from; id < to; id++ {
 		// Seek to the next collection that has rows.
-		key, _, err := first(v, appendCollection(nil, id), nil)
+		key, _, err := first(v, appendCollection(nil, id), appendCollection(nil, to))
 		if err != nil || key == nil {
 			return err
 		}
@@ -100,6 +102,7 @@ func (w *Indexes) sweep() error {
 			return err
 		}
 	}
+	return nil
 }
 
 // first returns the first row with a key in [lo, hi). key is nil if there is none.
@@ -166,7 +169,7 @@ func (w *Indexes) deleteRows(lo, hi []byte) error {
 
 // loadIndex reads a complete index, and the texts that are in no segment.
 func (w *Indexes) loadIndex(v View, c *snippet.Collection, build uint32, r *WordsRecord) (*Index, error) {
-	x, err := newIndex(c.ID, build, r.Analyzer, r.Covered)
+	x, err := w.newIndex(c.ID, build, r.Analyzer, r.Covered)
 	if err != nil {
 		return nil, err
 	}

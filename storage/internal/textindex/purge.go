@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 )
@@ -59,7 +60,7 @@ func (w *Indexes) purge(ctx context.Context) error {
 			return err
 		}
 	}
-	return w.sweep()
+	return w.sweep(0, math.MaxUint32)
 }
 
 // rewriteSegments rewrites the segments that have deleted snippets. The deltas are in no file, and a flush leaves their

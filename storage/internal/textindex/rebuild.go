@@ -115,7 +115,7 @@ func (w *Indexes) newRebuild(
 	if c.current != nil {
 		build = c.current.build + 1
 	}
-	x, err := newIndex(id, build, analyzer, list[i].NextSnippet)
+	x, err := w.newIndex(id, build, analyzer, list[i].NextSnippet)
 	if err == nil {
 		err = w.drop(id, build) // of an interrupted rebuild
 	}

@@ -131,7 +131,7 @@ func (w *Indexes) BuildSignatures() {
 // keepSignatures adds the signatures of a delta that is being flushed to the index's cache, as far as the memory limit
 // allows.
 func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
-	room := w.signatureLimit.Load() - w.signatureBytes(false)
+	room := w.signatureLimit.Load() - w.countedSignatureBytes.Load()
 	cache := &x.signatures
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
@@ -145,10 +145,12 @@ func (w *Indexes) keepSignatures(x *Index, delta *text.PhraseSignatures) {
 			continue // the block ends before the delta begins, or already covers the delta
 		}
 		longer := old.Extend(delta, end)
-		room -= int64(longer.Bytes() - old.Bytes())
+		growth := int64(longer.Bytes() - old.Bytes())
+		room -= growth
 		if room < 0 {
 			return
 		}
+		w.countedSignatureBytes.Add(growth)
 		cache.put(at, &signatureBlock{PhraseSignatures: longer, complete: end%SignatureBlockSize == 0, used: old.used})
 	}
 }
@@ -231,10 +233,11 @@ func (w *Indexes) buildSignatureBlock(ctx context.Context, request signatureRequ
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	cache.put(request.block, block)
+	w.countedSignatureBytes.Add(int64(block.Bytes()))
 	return nil
 }
 
-// signatureBytes returns the memory of all cached blocks. If evict is true, it first evicts the idle blocks.
+// signatureBytes counts the memory of all cached blocks. If evict is true, it first evicts the idle blocks.
 func (w *Indexes) signatureBytes(evict bool) (sum int64) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
@@ -251,5 +254,6 @@ func (w *Indexes) signatureBytes(evict bool) (sum int64) {
 			x.signatures.mu.Unlock()
 		}
 	}
+	w.countedSignatureBytes.Store(sum)
 	return sum
 }

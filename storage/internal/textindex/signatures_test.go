@@ -66,11 +66,12 @@ func TestIdleSignatureBlocksAreEvicted(t *testing.T) {
 
 // The signatures of new texts are available at once, and no text is read to build them: these indexes have no database.
 func TestSignaturesComeFromTheDeltas(t *testing.T) {
-	x, err := newIndex(1, 1, text.Standard, SignatureBlockSize/2) // as after a start: older texts have none yet
+	w := &Indexes{analyzers: map[string]*text.Analyzer{}}
+	x, err := w.newIndex(1, 1, text.Standard, SignatureBlockSize/2) // as after a start: older texts have none yet
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := &Indexes{colls: map[uint32]*collectionIndexes{1: {current: x}}}
+	w.colls = map[uint32]*collectionIndexes{1: {current: x}}
 	w.signatureLimit.Store(1 << 20)
 	tokens := func(number uint64) text.Tokens {
 		_, list := x.analyzer.AppendTokens(nil, "", fmt.Sprintf("text %d%s", number, strings.Repeat(" a", int(number%5))))
@@ -99,5 +100,21 @@ func TestSignaturesComeFromTheDeltas(t *testing.T) {
 	}
 	if cached := x.signatures.blocks; cached[0] != nil || !cached[2].complete || cached[3].complete {
 		t.Errorf("the blocks are %v", cached)
+	}
+}
+
+// One round flushes many collections, and counts the cached signatures only once.
+func TestFlushesOfManyCollectionsKeepTheLimitOfTheSignatures(t *testing.T) {
+	const limit = 10_000
+	f := newFixture(t, Options{SegmentSnippets: 1, CacheBytes: signatureShare * limit})
+	changes := &Changes{}
+	for id := uint32(2); id < 100; id++ {
+		changes.Collections = append(changes.Collections, Collection{ID: id, Analyzer: text.Standard})
+		changes.Added = append(changes.Added, Text{Collection: id, Content: strings.Repeat("a ", 1000)})
+	}
+	f.commit(changes)
+	f.must(f.flushFull(t.Context()))
+	if bytes := f.signatureBytes(false); bytes < limit/2 || bytes > limit {
+		t.Errorf("the signatures take %d bytes, and the limit is %d", bytes, limit)
 	}
 }

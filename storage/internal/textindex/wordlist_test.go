@@ -88,7 +88,7 @@ func TestAVocabularyIsLoadedDuringLongBackgroundWork(t *testing.T) {
 	for name, work := range map[string]func(*fixture) error{
 		"merge": func(f *fixture) error { return f.merge(t.Context(), f.index(), 0, 2) },
 		"rebuild": func(f *fixture) error {
-			x, err := newIndex(f.coll.ID, 2, f.index().name, f.coll.NextSnippet)
+			x, err := f.newIndex(f.coll.ID, 2, f.index().name, f.coll.NextSnippet)
 			f.must(err)
 			r := &rebuildRun{Indexes: f.Indexes, ctx: t.Context(), x: x, view: memoryView{db: f.db},
 				collection: &f.coll, owners: map[snippet.Owner]*Counts{}}
