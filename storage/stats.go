@@ -96,9 +96,23 @@ func (r *resolved) limits() limits {
 	return l
 }
 
-// Stats reads RocksDB's properties. It takes about 100 µs and RocksDB's own lock some
-// fifty times: call it every second, not for each request.
+// Stats returns the statistics of RocksDB and of the search indexes. It visits every collection.
 func (db *DB) Stats() (Stats, error) {
+	s, err := db.rocksDBStats()
+	if err != nil || db.words == nil {
+		return s, err
+	}
+	s.Stats = db.words.Stats()
+	s.Filters = db.filters.Stats()
+	cache := db.vectors.Stats()
+	s.VectorBytes, s.VectorLimitBytes = cache.Bytes, cache.LimitBytes
+	s.VectorLoads, s.VectorMisfits, s.VectorsLoading = cache.Loads, cache.DiskSearches, cache.Warming
+	return s, nil
+}
+
+// rocksDBStats reads RocksDB's properties. It takes about 100 µs and RocksDB's own lock some
+// fifty times: call it every second, not for each request.
+func (db *DB) rocksDBStats() (Stats, error) {
 	if err := db.enter("read properties of"); err != nil {
 		return Stats{}, err
 	}
@@ -121,13 +135,6 @@ func (db *DB) Stats() (Stats, error) {
 	}
 	if db.damaged.Load() { // so that the alert and the doctor report a node that goes on with damaged data
 		s.BackgroundErrors++
-	}
-	if db.words != nil {
-		s.Stats = db.words.Stats()
-		s.Filters = db.filters.Stats()
-		cache := db.vectors.Stats()
-		s.VectorBytes, s.VectorLimitBytes = cache.Bytes, cache.LimitBytes
-		s.VectorLoads, s.VectorMisfits, s.VectorsLoading = cache.Loads, cache.DiskSearches, cache.Warming
 	}
 	for cf := range familyCount {
 		f := db.familyStats(cf)

@@ -291,6 +291,13 @@ func (st *Store) Stats() (Stats, error) {
 	return db.Stats()
 }
 
+// RocksDBStats is Stats without the figures of the search indexes, so its cost doesn't grow with the collections.
+func (st *Store) RocksDBStats() (Stats, error) {
+	db, release := st.DB()
+	defer release()
+	return db.rocksDBStats()
+}
+
 // Detail returns the detailed statistics of the live database.
 func (st *Store) Detail() (Detail, error) {
 	db, release := st.DB()

@@ -216,7 +216,7 @@ func maxFiles() int {
 // writePressure tells how close RocksDB is to slowing writes down, so that writes
 // are refused before that happens.
 func (s *server) writePressure() (pressure float64, detail string) {
-	stats, err := s.store.Stats()
+	stats, err := s.store.RocksDBStats()
 	if err != nil {
 		// The store is closing or broken. Both are handled elsewhere.
 		return 0, err.Error()

@@ -69,7 +69,7 @@ func (s *server) needsSpace() bool { return s.group.NeedsSpace(time.Now().Add(-r
 // snapshot's hard links would keep the replaced files on the disk.
 func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 	size := func() (data, snapshot uint64) {
-		stats, _ := s.store.Stats()
+		stats, _ := s.store.RocksDBStats()
 		newest, _, _ := s.snapshots.Newest()
 		return stats.DataBytes(), uint64(newest.Size)
 	}
