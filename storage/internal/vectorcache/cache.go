@@ -37,6 +37,8 @@ type Cache struct {
 	mu    sync.Mutex
 	sets  map[setKey]*cachedSet
 	loads map[setKey]*load
+	// ownerSets indexes the sets of single owners by collection.
+	ownerSets map[uint32]map[*cachedSet]bool
 	// stateChanged is signalled when a set changes its state.
 	stateChanged sync.Cond
 	// lru has the sets, the most recently searched first.
@@ -119,6 +121,7 @@ func New(db Database, o Options) *Cache {
 		residentShare:    1,
 		sets:             map[setKey]*cachedSet{},
 		loads:            map[setKey]*load{},
+		ownerSets:        map[uint32]map[*cachedSet]bool{},
 		lru:              list.New(),
 		seen:             map[uint32]bool{},
 		retired:          map[uint32]bool{},
@@ -146,7 +149,12 @@ func (c *Cache) Free() {
 	c.stop()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.discard(anySet)
+	for _, set := range c.sets {
+		c.remove(set)
+	}
+	for _, load := range c.loads {
+		c.abandon(load)
+	}
 }
 
 // Commit applies the changes of the commit at a log index, before they are written to the database. dropped are the
@@ -211,7 +219,7 @@ func (c *Cache) Retire(spaces []uint32) {
 
 // forget removes all that the cache knows of a deleted collection, and has its files removed soon.
 func (c *Cache) forget(coll uint32) {
-	c.discard(func(set *cachedSet) bool { return set.coll == coll })
+	c.discard(coll, anySet)
 	delete(c.absentees, coll)
 	delete(c.seen, coll)
 	delete(c.unstored, coll)
@@ -219,15 +227,19 @@ func (c *Cache) forget(coll uint32) {
 	c.noteFileWork()
 }
 
-// discard removes the sets for which doomed is true, and abandons the loads of such sets.
-func (c *Cache) discard(doomed func(*cachedSet) bool) {
-	for _, set := range c.sets {
+// discard removes those sets of a collection for which doomed is true, and abandons the loads of such sets. It visits
+// no set of another collection, because a start calls it for each collection.
+func (c *Cache) discard(coll uint32, doomed func(*cachedSet) bool) {
+	if whole := c.sets[setKey{coll: coll, all: true}]; whole != nil && doomed(whole) {
+		c.remove(whole)
+	}
+	for set := range c.ownerSets[coll] {
 		if doomed(set) {
 			c.remove(set)
 		}
 	}
 	for _, load := range c.loads {
-		if doomed(load.cachedSet) {
+		if load.coll == coll && doomed(load.cachedSet) {
 			c.abandon(load)
 		}
 	}

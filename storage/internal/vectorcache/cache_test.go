@@ -191,3 +191,26 @@ func TestADeletedCollectionLeavesNothingInMemory(t *testing.T) {
 		t.Errorf("left are %d bytes, the sets %v, seen %v and unstored %v", db.used, db.sets, db.seen, db.unstored)
 	}
 }
+
+// The set of another collection is a trap here: it is nil, so a visit to it panics.
+func TestWarmingACollectionVisitsNoOther(t *testing.T) {
+	db := newDB(t)
+	c := db.embed("c", 10, 2, 8)
+	db.restart()
+	trap := setKey{coll: c.ID + 1, all: true}
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	db.sets[trap] = nil
+	defer delete(db.sets, trap)
+	a := db.noteAbsent(c.ID, c.Dimension, int64(c.Embedded))
+	if db.startWarming(a) == nil {
+		t.Fatal("the load has not begun")
+	}
+	for db.arriving(a.setKey) {
+		db.stateChanged.Wait()
+	}
+	if db.sets[a.setKey] == nil {
+		t.Fatal("the collection isn't cached")
+	}
+	db.forget(c.ID)
+}

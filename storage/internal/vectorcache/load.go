@@ -92,8 +92,8 @@ func (c *Cache) endLoad(load *load, read *ownedSet, at uint64, err error) {
 	c.release(load.cachedSet)
 	if load.all {
 		// The loans end with the load, or they could keep a purged or replaced file on the disk for ever.
-		c.discard(func(set *cachedSet) bool {
-			return set.coll == load.coll && (set.state == ownerBorrowing || set.state == ownerBorrowed)
+		c.discard(load.coll, func(set *cachedSet) bool {
+			return set.state == ownerBorrowing || set.state == ownerBorrowed
 		})
 	}
 	interrupted := load.isAbandoned() || load.isCopying()

@@ -317,6 +317,16 @@ func (h *history) checkNothingIsLeft() {
 		if set.state != serving && set.state != ownerResident || ownersSetIsLeft {
 			h.t.Errorf("the set %v is left in the state %v", key, set.state)
 		}
+		if h.ownerSets[key.coll][set] == key.all {
+			h.t.Errorf("the index of the owners' sets is wrong about %v", key)
+		}
+	}
+	for coll, sets := range h.ownerSets {
+		for set := range sets {
+			if h.sets[set.setKey] != set {
+				h.t.Errorf("the index of collection %d keeps the removed set %v", coll, set.setKey)
+			}
+		}
 	}
 	if h.used != used || used > h.memory || len(h.loads) > 0 || h.lru.Len() != len(h.sets) {
 		h.t.Errorf("%d of %d bytes count as used, the sets have %d, and %d loads run",

@@ -78,7 +78,9 @@ func (c *Cache) enter(set *cachedSet, next state) {
 	switch {
 	case set.inCache() && !wasInCache:
 		if set.all { // no search will use the sets of the collection's owners again
-			c.discard(func(owners *cachedSet) bool { return owners.coll == set.coll })
+			c.discard(set.coll, anySet)
+		} else {
+			c.addOwnerSet(set)
 		}
 		c.sets[set.setKey] = set
 		set.element = c.lru.PushBack(set)
@@ -91,9 +93,25 @@ func (c *Cache) enter(set *cachedSet, next state) {
 		c.free(set)
 		if set.all {
 			c.noteLeft(set)
+		} else {
+			c.deleteOwnerSet(set)
 		}
 	}
 	c.stateChanged.Broadcast()
+}
+
+func (c *Cache) addOwnerSet(set *cachedSet) {
+	if c.ownerSets[set.coll] == nil {
+		c.ownerSets[set.coll] = map[*cachedSet]bool{}
+	}
+	c.ownerSets[set.coll][set] = true
+}
+
+func (c *Cache) deleteOwnerSet(set *cachedSet) {
+	delete(c.ownerSets[set.coll], set)
+	if len(c.ownerSets[set.coll]) == 0 {
+		delete(c.ownerSets, set.coll)
+	}
 }
 
 // abandon ends a load early, because its set isn't wanted any more. The caller holds c.mu.

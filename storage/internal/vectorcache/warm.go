@@ -33,7 +33,12 @@ func (c *Cache) startWarming(a *absentee) *load {
 	if c.cachedOrLoading(a.setKey) {
 		return c.loads[a.setKey]
 	}
-	return c.startWhole(a, c.reclaimableBytes(func(*cachedSet) bool { return false }))
+	// Counting the rows that could spill takes a visit to every set, so it is done only if the free memory is too small.
+	var spillable int64
+	if c.used+a.residentBytes() > c.loadLimit() {
+		spillable = c.reclaimableBytes(func(*cachedSet) bool { return false })
+	}
+	return c.startWhole(a, spillable)
 }
 
 // warmOne loads a collection if that evicts nothing, and waits until as much of it is resident as will be.
