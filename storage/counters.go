@@ -67,7 +67,12 @@ type Counters struct {
 	FileOpens uint64
 	// postponedCompactions counts the compactions that RocksDB has put off because the disk had no room for them.
 	postponedCompactions uint64
+	// These count the lookups of single keys, the moves of iterators, and the keys of batched lookups.
+	gets, seeks, nexts, prevs, multiGets uint64
 }
+
+// RowsRead counts the rows that were looked up or scanned, whether in memory or on the disk.
+func (c Counters) RowsRead() uint64 { return c.gets + c.seeks + c.nexts + c.prevs + c.multiGets }
 
 // Detail reads the statistics of levels and files. It takes less than a
 // millisecond.

@@ -263,6 +263,7 @@ func collectCounters(send sender, c *storage.Counters) {
 	counter("bloom_true_positives_total", "File lookups that a Bloom filter didn't avoid and that found the key.",
 		c.BloomTruePositives)
 	counter("blob_read_bytes_total", "Bytes read from blob files.", c.BlobReadBytes)
+	counter("rows_read_total", "Rows looked up or scanned, in memory or on the disk.", c.RowsRead())
 	counter("file_opens_total", "Data files opened.", c.FileOpens)
 
 	counter("user_written_bytes_total", "Bytes written by the state machine, before write amplification.", c.UserBytes)
