@@ -7,13 +7,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-const (
-	// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them
-	// out.
-	expiryInterval = 5 * time.Second
-	// maxExpireCommands bounds the delete commands of one check, so that a backlog leaves time for clients' writes.
-	maxExpireCommands = 20
-)
+// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them out.
+const expiryInterval = 5 * time.Second
 
 // sweep deletes expired documents until the context ends. It has a goroutine of its own, because on a busy cluster its
 // commands take seconds, and ticks and promotions must not wait for them.
@@ -32,17 +27,30 @@ func (l *leadership) sweep(ctx context.Context) {
 }
 
 // removeExpired deletes the documents that have expired by now. Those that expire meanwhile are left to the next check.
-// Otherwise a steady flow of them would get a command for every few documents.
+// Otherwise a steady flow of them would get a command for every few documents. It proposes one command at a time, so
+// clients' writes wait for at most one. A backlog ends the check after expiryInterval, and the next check goes on with
+// it, and with what has expired since.
 func (l *leadership) removeExpired(ctx context.Context) {
 	earlier, _ := l.clock.timeRange()
-	for range maxExpireCommands {
+	// A collection refuses deletions while a cross-shard transaction locks it, which must not hold up the others.
+	// refused has the collections that have done so since the last success.
+	refused := map[string]bool{}
+	for began := time.Now(); time.Since(began) < expiryInterval; {
 		deletion, err := l.expired(ctx, earlier.UnixMilli())
-		if err != nil || deletion == nil {
+		collection := deletion.GetMutation().GetCollection()
+		if err != nil || deletion == nil || refused[collection] {
 			return
 		}
 		result, err := l.proposals.system(ctx, "delete expired documents", deletion)
-		if err != nil || !result.GetOutcome().Applied() {
+		switch {
+		case err != nil:
 			return
+		case !result.GetOutcome().Applied():
+			refused[collection] = true
+		case deletion.GetRemoveTombstones() != nil && !result.GetMore():
+			return // tombstones come last, and a steady flow of them too must not get a command for every few
+		default:
+			clear(refused)
 		}
 	}
 }

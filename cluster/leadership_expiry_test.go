@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -40,6 +42,51 @@ func TestASweepLeavesWhatExpiresMeanwhile(t *testing.T) {
 		commands++
 		waitFor(t, "another document expires", func() bool { return leader.Now().UnixMilli() > ms })
 		return put("d", "stands for a deletion"), nil
+	}
+	sweeper.removeExpired(t.Context())
+	if commands != 1 {
+		t.Errorf("one check made %d commands", commands)
+	}
+}
+
+func TestALockedCollectionHoldsUpNoOtherInASweep(t *testing.T) {
+	c := newTestCluster(t)
+	leader := c.start("n1", 1)
+	c.allReady()
+	const backlog = 25
+	locked := put("d", "stands for a deletion")
+	locked.GetMutation().Collection = lockedCollection
+	calls := 0
+	served := 0
+	sweeper := *leader.leadership
+	sweeper.expired = func(context.Context, int64) (*command.Command, error) {
+		calls++
+		if calls%2 == 1 || served == backlog {
+			return proto.CloneOf(locked), nil
+		}
+		served++
+		return put("d", "stands for a deletion"), nil
+	}
+	// On a slow machine, the backlog takes several checks.
+	for range 3 {
+		if served < backlog {
+			sweeper.removeExpired(t.Context())
+		}
+	}
+	if served != backlog || calls > 2*backlog+2 {
+		t.Errorf("%d calls have served %d of %d commands", calls, served, backlog)
+	}
+}
+
+func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
+	c := newTestCluster(t)
+	leader := c.start("n1", 1)
+	c.allReady()
+	commands := 0
+	sweeper := *leader.leadership
+	sweeper.expired = func(context.Context, int64) (*command.Command, error) {
+		commands++ // another tombstone has always just passed its retention
+		return &command.Command{Op: &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{}}}, nil
 	}
 	sweeper.removeExpired(t.Context())
 	if commands != 1 {

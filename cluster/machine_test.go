@@ -92,6 +92,9 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 	return out
 }
 
+// lockedCollection refuses all writes.
+const lockedCollection = "locked"
+
 func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 	m.s.Clock = max(m.s.Clock, c.GetProposedMs())
 	res := &command.Result{Outcome: command.Outcome_DONE, Index: l.Index, Term: l.Term}
@@ -112,6 +115,10 @@ func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 	case *command.Command_RemoveMember:
 		delete(m.s.Members, op.RemoveMember.GetNodeId())
 	case *command.Command_Mutation:
+		if op.Mutation.GetCollection() == lockedCollection {
+			res.Outcome = command.Outcome_WRITE_CONFLICT
+			break
+		}
 		d := op.Mutation.GetPutDocument()
 		if m.s.Docs[d.GetId()] == l.Index {
 			m.conflicts = append(m.conflicts, fmt.Sprintf("%s twice at %d", d.GetId(), l.Index))

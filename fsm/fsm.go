@@ -83,6 +83,7 @@ type FSM struct {
 	restoring atomic.Bool
 	waiters   waiters
 	notifier  feed.Notifier
+	expiry    expiryQueue
 }
 
 // published is a committed position with the system rows at that position.
