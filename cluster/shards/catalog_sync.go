@@ -43,6 +43,7 @@ type catalogSyncer struct {
 
 	// assignedSlots is the slot assignment that this node, as leader, last had its shard apply; nil before the first.
 	assignedSlots atomic.Pointer[command.SetSlots]
+	encoder       catalogEncoder
 }
 
 // assignment returns the slot assignment that this node last had its shard apply, or nil.
@@ -170,13 +171,13 @@ func (cs *catalogSyncer) fetchCatalog(ctx context.Context, n *command.Member, o 
 	_, notServing := cs.client.servingGroup() // an error means that this node is starting, or is excluded
 	in := catalogRequest{State: cs.ownIdentity(), Linearizable: o.linearizable || notServing != nil}
 	if current := cs.catalog.storedCopy(); current != nil {
-		raw, err := encode(current)
+		encoded, err := cs.encoder.encode(current, current.GetTokens())
 		if err != nil {
 			return err
 		}
-		in.Digest = digestOf(raw)
+		in.Digest = encoded.digest
 		if o.sendCopy {
-			in.Copy = raw
+			in.Copy = encoded.raw
 		}
 	}
 	// A report registers a new shard, which then gets commands. So a leader reports only after its first slot
@@ -499,17 +500,16 @@ func (cs *catalogSyncer) onCatalog(ctx context.Context, in *catalogRequest) (*ca
 	}
 	c := proto.CloneOf(cs.catalog.orInitial(g))
 	c.ClusterId = cs.catalog.clusterID()
-	c.Tokens = cs.catalog.tokens()
 	c.RateLimits = cs.catalog.limits()
 	c.DefaultQuota = cs.catalog.defaultQuota()
-	raw, err := encode(c)
+	encoded, err := cs.encoder.encode(c, cs.catalog.tokens())
 	if err != nil {
 		return &catalogResponse{}, err
 	}
-	if digestOf(raw) == in.Digest {
+	if encoded.digest == in.Digest {
 		return &catalogResponse{}, nil // the caller's copy is current
 	}
-	return &catalogResponse{Catalog: raw}, nil
+	return &catalogResponse{Catalog: encoded.raw}, nil
 }
 
 // catchUp waits until this node has applied every change of the catalog that was acknowledged before.
