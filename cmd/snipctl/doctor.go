@@ -108,7 +108,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
 	checks = append(checks, a.idIndexChecks(ctx, views)...)
-	checks = append(checks, a.collectionChecks(ctx, views)...)
+	checks = append(checks, a.listChecks(ctx, views)...)
 	var members []string
 	for _, n := range status.Nodes {
 		if n.ID != "?" {
@@ -203,7 +203,7 @@ func (a *app) nodeMetrics(
 ) []doctor.Check {
 	cl, err := a.client()
 	if err != nil {
-		return nil
+		return []doctor.Check{{Name: "metrics", Where: "cluster", Verdict: doctor.Skip, Found: err.Error()}}
 	}
 	ctx, cancel := context.WithTimeout(ctx, patientTimeout)
 	defer cancel()
@@ -252,32 +252,64 @@ func backupNodes(views []view, metrics []map[string]float64, reports []wire.Repo
 	return nodes
 }
 
-// idIndexChecks reports on the rebuild of the id index. That takes an admin's token and a node that knows the route;
-// without them, it reports nothing.
-func (a *app) idIndexChecks(ctx context.Context, views []view) (checks []doctor.Check) {
-	if endpoint := idIndexEndpoint(views); endpoint != "" {
-		_ = a.once(ctx, endpoint, func(ctx context.Context, cl *client.Client) error {
-			last, _, err := cl.IDIndexCheck(ctx, endpoint)
-			if err == nil {
-				checks = doctor.IDIndex(last)
-			}
-			return err
-		})
+// listTimeout bounds each check that reads a list. A busy node needs seconds for thousands of collections.
+const listTimeout = 10 * time.Second
+
+// checkAt runs a check that asks one node. If that fails, the finding says that the check was skipped, and why.
+func (a *app) checkAt(
+	ctx context.Context, name, endpoint string, check func(context.Context, *client.Client) ([]doctor.Check, error),
+) (checks []doctor.Check) {
+	err := a.onceWithin(ctx, endpoint, listTimeout, func(ctx context.Context, cl *client.Client) (err error) {
+		checks, err = check(ctx, cl)
+		return err
+	})
+	if err != nil {
+		advice := accessAdvice(err, "Run the command again when the node responds.")
+		return []doctor.Check{{Name: name, Where: endpoint, Verdict: doctor.Skip, Found: remote.Cause(err), Advice: advice}}
 	}
 	return checks
 }
 
-// collectionChecks reports on the collections, as the first node that has answered lists them. If it can't, the other
-// checks say why.
-func (a *app) collectionChecks(ctx context.Context, views []view) (checks []doctor.Check) {
-	if i := slices.IndexFunc(views, func(v view) bool { return v.err == nil }); i >= 0 {
-		_ = a.once(ctx, views[i].endpoint, func(ctx context.Context, cl *client.Client) error {
-			all, err := allCollections(ctx, cl)
-			checks = doctor.Collections(all.Items)
-			return err
-		})
+// idIndexChecks reports on the rebuild of the id index, if the cluster has one. That takes an admin's token.
+func (a *app) idIndexChecks(ctx context.Context, views []view) []doctor.Check {
+	endpoint := idIndexEndpoint(views)
+	if endpoint == "" {
+		return nil
 	}
-	return checks
+	return a.checkAt(ctx, "id index", endpoint, func(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
+		last, _, err := cl.IDIndexCheck(ctx, endpoint)
+		if err != nil {
+			return nil, err
+		}
+		return doctor.IDIndex(last), nil
+	})
+}
+
+// listChecks reports on the collections and the tokens, as the first node that has answered lists them.
+func (a *app) listChecks(ctx context.Context, views []view) []doctor.Check {
+	i := slices.IndexFunc(views, func(v view) bool { return v.err == nil })
+	if i < 0 {
+		return nil
+	}
+	endpoint := views[i].endpoint
+	return append(a.checkAt(ctx, "collections", endpoint, checkCollections),
+		a.checkAt(ctx, "tokens", endpoint, checkTokens)...)
+}
+
+func checkCollections(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
+	all, err := allCollections(ctx, cl)
+	if err != nil {
+		return nil, err
+	}
+	return doctor.Collections(all.Items), nil
+}
+
+func checkTokens(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
+	all, _, err := cl.Tokens(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return doctor.Tokens(len(all.Items)), nil
 }
 
 // metricsOf fetches the metrics of an endpoint, and returns their checks and their values.

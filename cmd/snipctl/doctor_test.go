@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/doctor"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // statusNode is a fake node that only returns its status.
@@ -115,5 +117,46 @@ func TestDoctorReportsANodeThatRefusesWrites(t *testing.T) {
 	got, all := finding(t, url, "disk space", "n1", doctor.Fail)
 	if !strings.Contains(got.Advice, "--disk-low-bytes") || all.code != exitFailed {
 		t.Errorf("got %+v, exit code %d", got, all.code)
+	}
+}
+
+// listingNode is a fake node with so many collections and tokens. With a negative number, it refuses the list.
+func listingNode(t *testing.T, collections, tokens int) (url string) {
+	t.Helper()
+	return fakeNode(t, "n1", func(w http.ResponseWriter, r *http.Request) any {
+		switch {
+		case r.URL.Path == "/v1/cluster/status":
+			nodes := []wire.NodeStatus{healthy("n1", "http://"+r.Host, 0)}
+			return &wire.Status{ClusterID: "c", Leader: "n1", Nodes: nodes}
+		case r.URL.Path == "/v1/collections" && collections >= 0:
+			return wire.CollectionList{Items: make([]wire.Collection, collections)}
+		case r.URL.Path == "/v1/tokens" && tokens >= 0:
+			return wire.TokenList{Items: make([]wire.Token, tokens)}
+		}
+		w.WriteHeader(http.StatusForbidden)
+		return nil
+	})
+}
+
+func TestDoctorWarnsNearTheLimitsOrSaysThatItCannotTell(t *testing.T) {
+	t.Parallel()
+	for name, limit := range map[string]int{"collections": snippet.MaxCollections, "tokens": doctor.MaxTokens} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodeWith := func(count int) string {
+				counts := map[string]int{name: count}
+				return listingNode(t, counts["collections"], counts["tokens"])
+			}
+			near := limit * 4 / 5
+			found, _ := finding(t, nodeWith(near), name, "cluster", doctor.Warn)
+			if want := fmt.Sprintf("%d of at most %d;", near, limit); !strings.HasPrefix(found.Found, want) {
+				t.Errorf("got %+v, want %q", found, want)
+			}
+			if got := snipctl(t, nodeWith(near-1), "", "doctor"); strings.Contains(got.out, "of at most") {
+				t.Errorf("below four fifths of the limit: %s", got.out)
+			}
+			refusing := nodeWith(-1)
+			finding(t, refusing, name, refusing, doctor.Skip)
+		})
 	}
 }

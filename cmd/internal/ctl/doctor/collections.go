@@ -2,26 +2,84 @@ package doctor
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Collections warns of each change of model that waits for an operator's confirmation. It also lists the collections
-// for which the nodes suggest approximate search. These get the verdict OK, because exact search is a valid choice.
-func Collections(all []wire.Collection) (checks []Check) {
+const (
+	// MaxTokens is fsm.MaxTokens, which snipctl can't import without RocksDB. A test keeps them equal.
+	MaxTokens = 10_000
+	// limitWarn is the share of a limit from which the doctor warns.
+	limitWarn = 0.8
+	// maxNamed is how many collections get a finding each for one problem. More collections share one finding.
+	maxNamed = 3
+)
+
+// Collections warns if the collections are near their limit, and of each change of model that waits for an operator's
+// confirmation. It also lists the collections for which the nodes suggest approximate search. These get the verdict OK,
+// because exact search is a valid choice.
+func Collections(all []wire.Collection) []Check {
+	var waiting, exact perCollection
 	for i := range all {
 		c := &all[i]
 		if e := c.Embedding; e != nil && e.Change != nil && e.Change.NeedsConfirmation {
-			checks = append(checks, Check{Name: "model change", Where: "collection " + c.Name, Verdict: Warn,
+			waiting.add(c.Name, Check{Name: "model change", Where: "collection " + c.Name, Verdict: Warn,
 				Found:  fmt.Sprintf("the switch waits, because the new model has refused %d texts", e.Change.Refused),
-				Advice: "Run `snipctl collection reembed " + c.Name + "` with `--confirm` or `--cancel`."})
+				Advice: confirmAdvice(c.Name)})
 		}
 		if c.SuggestApproximate {
-			checks = append(checks, Check{Name: "exact search", Where: "collection " + c.Name, Verdict: OK,
+			exact.add(c.Name, Check{Name: "exact search", Where: "collection " + c.Name, Verdict: OK,
 				Found: fmt.Sprintf("%d vectors", c.Embedded), Advice: ApproximateAdvice(c.Name)})
 		}
 	}
-	return checks
+	return slices.Concat(
+		nearLimit("collections", len(all), snippet.MaxCollections,
+			"Delete unused collections. Give each user or folder an owner instead of a collection."),
+		waiting.summarize("cluster", "the switch waits, because the new model has refused texts", confirmAdvice("NAME")),
+		exact.summarize("cluster", "there are many vectors", ApproximateAdvice("NAME")),
+	)
+}
+
+// Tokens warns if the tokens are near their limit.
+func Tokens(count int) []Check {
+	return nearLimit("tokens", count, MaxTokens,
+		"Revoke the tokens that have expired, because they count too. `snipctl token list` shows them.")
+}
+
+func nearLimit(name string, count, limit int, advice string) []Check {
+	if float64(count) < limitWarn*float64(limit) {
+		return nil
+	}
+	found := fmt.Sprintf("%d of at most %d; at the limit, new ones are refused", count, limit)
+	return []Check{newCheck(name, "cluster", Warn, found, advice)}
+}
+
+// perCollection has the findings of one problem, one for each collection that has it.
+type perCollection struct {
+	names  []string
+	checks []Check
+}
+
+func (p *perCollection) add(collection string, c Check) {
+	p.names = append(p.names, collection)
+	p.checks = append(p.checks, c)
+}
+
+// summarize returns the findings if they are few. Otherwise it returns one for all, made of its arguments.
+func (p *perCollection) summarize(where, problem, advice string) []Check {
+	if len(p.checks) <= maxNamed {
+		return p.checks
+	}
+	examples := strings.Join(p.names[:maxNamed], ", ")
+	found := fmt.Sprintf("in %d collections, such as %s, %s", len(p.names), examples, problem)
+	return []Check{{Name: p.checks[0].Name, Where: where, Verdict: p.checks[0].Verdict, Found: found, Advice: advice}}
+}
+
+func confirmAdvice(collection string) string {
+	return "Run `snipctl collection reembed " + collection + "` with `--confirm` or `--cancel`."
 }
 
 // ApproximateAdvice says what a collection gains by the setting approximate, and how to set it.

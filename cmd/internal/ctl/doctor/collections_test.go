@@ -1,0 +1,34 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestManyCollectionsShareOneFinding(t *testing.T) {
+	for count, want := range map[int]int{maxNamed: maxNamed, 600: 1} {
+		var all []wire.Collection
+		values := map[string]float64{}
+		for i := range count {
+			waits := &wire.Embedding{Change: &wire.ModelChange{NeedsConfirmation: true}}
+			all = append(all, wire.Collection{Name: fmt.Sprint("c", i), Embedding: waits, SuggestApproximate: true})
+			values[fmt.Sprintf(`snipdb_storage_vector_unheld_bytes{collection="c%d"}`, i)] = 1 << 20
+			values[fmt.Sprintf(`snipdb_storage_vector_unheld_bytes{collection="d%d"}`, i)] = 1 << 20
+			values[fmt.Sprintf(`snipdb_storage_vector_unspilled_bytes{collection="d%d"}`, i)] = 1 << 20
+		}
+		const problems = 4
+		checks := append(Collections(all), vectorMemory("n1", values)...)
+		if len(checks) != problems*want {
+			t.Fatalf("%d collections get %d findings, want %d", count, len(checks), problems*want)
+		}
+		for _, c := range checks {
+			isSummary := strings.HasPrefix(c.Found, fmt.Sprintf("in %d collections, such as ", count))
+			if isSummary != (want == 1) || c.Advice == "" {
+				t.Errorf("%d collections get %+v", count, c)
+			}
+		}
+	}
+}
