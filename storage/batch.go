@@ -489,6 +489,7 @@ func (b *Batch) PutCollection(c *snippet.Collection) error {
 	b.put(cfMeta, appendCollectionKey(b.key(), c.Name), b.rowBuf)
 	b.collection, b.collectionRow = *c, append(b.collectionRow[:0], b.rowBuf...)
 	b.indexed.sees(c)
+	b.indexed.changes(c.Name)
 	if created {
 		return b.addCollections(1)
 	}
@@ -524,6 +525,7 @@ func (b *Batch) DeleteCollection(c *snippet.Collection) error {
 	}
 	b.deleteMapping(metaServing, c.ID)
 	b.indexed.Dropped = append(b.indexed.Dropped, c.ID)
+	b.indexed.changes(c.Name)
 	if !b.accounts.off {
 		sum := b.collectionSum(c.ID)
 		b.accounts.total, sum.sum = b.accounts.total.Sub(sum.sum), snippet.Sum{}

@@ -42,6 +42,8 @@ type DB struct {
 	commitCount atomic.Uint64
 	// settled is nil while a commit is being written.
 	settled atomic.Pointer[settledState]
+	// changed is for View.ChangedCollections.
+	changed *changedNames
 	// idem is what the last committed batch knew about the idempotency queue.
 	idem atomic.Pointer[idemState]
 	// hash is the state hash as of the last commit.
@@ -168,6 +170,7 @@ func (db *DB) load() error {
 	}
 	db.position.Store(&p)
 	db.settled.Store(&settledState{position: p})
+	db.changed = newChangedNames(p.Index)
 	db.hash.Store(&h)
 	return nil
 }
@@ -276,6 +279,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit: %w", err)
 	}
 	db.filters.Commit(&b.indexed.documents, b.indexed.Dropped, at.Index)
+	db.changed.add(at.Index, b.indexed.names)
 	var row [positionBytes]byte
 	b.rep.put(db.n.families[cfMeta].id, keyPosition, appendPosition(row[:0], at))
 	b.failed = errCommitted

@@ -17,6 +17,9 @@ type indexed struct {
 	// The vector cache can forget these spaces. The stored vectors of a dropped space are gone, whereas later commits
 	// delete the vectors of a retired space.
 	retiredSpaces, droppedSpaces []uint32
+	// names are those of the written and deleted collections. A rollback leaves them, because a name too many is
+	// harmless.
+	names []string
 }
 
 // indexedLen is the length of each list, for a savepoint.
@@ -66,7 +69,9 @@ func (i *indexed) reset() {
 	clear(i.Removed)
 	clear(i.Embedded)
 	clear(i.vectors)
+	clear(i.names)
 	i.cut(indexedLen{})
+	i.names = i.names[:0]
 	i.ReindexesTitles = false
 	i.PacksRows = false
 }
@@ -76,6 +81,13 @@ func (i *indexed) sees(c *snippet.Collection) {
 	seen := textindex.Collection{ID: c.ID, Analyzer: string(c.Analyzer)}
 	if n := len(i.Collections); n == 0 || i.Collections[n-1] != seen {
 		i.Collections = append(i.Collections, seen)
+	}
+}
+
+// changes records that the row of a collection is written or deleted.
+func (i *indexed) changes(name string) {
+	if n := len(i.names); n == 0 || i.names[n-1] != name {
+		i.names = append(i.names, name)
 	}
 }
 

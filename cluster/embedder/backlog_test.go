@@ -265,7 +265,7 @@ func TestTheBacklogIsBounded(t *testing.T) {
 	m := newModel("e", Options{Dimensions: 8}.WithDefaults(), newMetrics(nil))
 	work := termOf(m)
 	const texts = 1 << 40
-	cursors := work.withWork(collectionOf(texts))
+	cursors := work.withWork(collectionOf(texts), nil)
 	for more := true; more; {
 		var err error
 		if more, err = work.scan(t.Context(), unembedded{owners: []string{"a", "b"}}, cursors); err != nil {
@@ -276,7 +276,7 @@ func TestTheBacklogIsBounded(t *testing.T) {
 	if q.bytes() < maxBacklogBytes/2 || q.bytes() > maxBacklogBytes/2+scanStep*spanBytes {
 		t.Errorf("the backlog has %d bytes", q.bytes())
 	}
-	cursors = work.withWork(collectionOf(texts + 1))
+	cursors = work.withWork(collectionOf(texts+1), nil)
 	if _, err := work.scan(t.Context(), unembedded{owners: []string{"c"}}, cursors); err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestAServingVectorWaitsForTheNewOneAndNotForTheSwitch(t *testing.T) {
 			time.Sleep(pollInterval)
 			all := collectionOf(texts)
 			all[0].Next = snippet.NextGeneration{Space: 2, Embedder: "next", Closings: closings}
-			if _, err := work.scan(t.Context(), state, work.withWork(all)); err != nil {
+			if _, err := work.scan(t.Context(), state, work.withWork(all, nil)); err != nil {
 				t.Fatal(err)
 			}
 			var got []uint64

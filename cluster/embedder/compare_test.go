@@ -82,8 +82,7 @@ func (n *readableMemory) collection() *snippet.Collection {
 func (n *readableMemory) change(edit func(c *memoryCollection)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.applied++
-	edit(n.colls[0])
+	edit(n.write(0))
 }
 
 // hasVector reports whether a text has a certain vector; nil stands for none.

@@ -90,7 +90,7 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 		left -= s.to - s.from
 		cur.checked = s.to
 		if len(texts) > 0 && cur.outdated == nil {
-			cur.outdated = &scanCursor{embedder: cur.embedder, replaces: true}
+			cur.outdated = &scanCursor{name: cur.name, embedder: cur.embedder, replaces: true}
 			cur.firstOutdated = texts[0].Number
 			t.log.Info("snippets that aren't in composed form (Unicode NFC) are embedded again", "collection", c.Name)
 		}
@@ -100,16 +100,22 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 	return more, nil
 }
 
-// recordChecked stores how far a collection is free of outdated vectors, so that later leaders don't read that part
-// again. It stops at the first one that this term has found: the next leader sees whether all were replaced.
-func (t *term) recordChecked(cur *scanCursor, c *snippet.Collection) {
-	below := cur.checked
+// checkedToRecord returns how far a collection is free of outdated vectors, and whether it is time to record that. It
+// stops at the first one that this term has found: the next leader sees whether all were replaced.
+func (cur *scanCursor) checkedToRecord(c *snippet.Collection) (below uint64, due bool) {
+	below = cur.checked
 	if cur.outdated != nil {
 		below = cur.firstOutdated
 	}
 	// The last write is still in flight, or an import has lowered the number for the next leader.
 	mustWait := c.CheckedBelow < cur.recorded
-	if mustWait || below < c.CheckedBelow+checkedStep {
+	return below, !mustWait && below >= c.CheckedBelow+checkedStep
+}
+
+// recordChecked stores the result of checkedToRecord, so that later leaders don't read that part again.
+func (t *term) recordChecked(cur *scanCursor, c *snippet.Collection) {
+	below, due := cur.checkedToRecord(c)
+	if !due {
 		return
 	}
 	cur.recorded = below

@@ -46,9 +46,9 @@ func TestOnlyAShardWithoutVectorsWaitsForTheOthers(t *testing.T) {
 			var cursors []*scanCursor
 			for range 2 * maxOtherShardsPause / time.Second {
 				time.Sleep(time.Second)
-				work.withWork(all)
+				work.withWork(all, nil)
 				synctest.Wait()
-				cursors = work.withWork(all)
+				cursors = work.withWork(all, nil)
 			}
 			refusal := work.progress[2].refusal
 			if len(cursors) == 0 || (len(cursors) == 2) != (test.refusal == "") ||

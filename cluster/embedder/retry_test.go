@@ -28,6 +28,9 @@ type memory struct {
 	applied uint64
 	colls   []*memoryCollection
 	read    uint64 // how many numbers Unembedded was asked for
+	// rowsRead counts the collections that were read. ChangedCollections knows nothing up to the index forgotten.
+	rowsRead  int
+	forgotten uint64
 }
 
 type memoryCollection struct {
@@ -35,6 +38,9 @@ type memoryCollection struct {
 	title   string   // of all its documents
 	texts   []string // by number; "" if deleted. What stands before a colon is the owner.
 	vectors map[uint64][]byte
+	// changedAt is the index of its last write.
+	changedAt uint64
+	deleted   bool
 }
 
 func (n *memory) Leader() contract.LeaderInfo { return contract.LeaderInfo{Self: true, Term: 1} }
@@ -53,17 +59,57 @@ func (n *memory) Collections(string, int) (list []snippet.Collection, err error)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.colls {
-		now := c.Collection
-		now.NextSnippet = uint64(len(c.texts))
-		now.Embedded = uint64(len(c.vectors))
-		for _, text := range c.texts {
-			if text != "" {
-				now.Snippets++
-			}
+		if !c.deleted {
+			list = append(list, *n.row(c))
 		}
-		list = append(list, now)
 	}
 	return list, nil
+}
+
+func (n *memory) Collection(name string) (*snippet.Collection, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, c := range n.colls {
+		if c.Name == name && !c.deleted {
+			return n.row(c), nil
+		}
+	}
+	return nil, nil
+}
+
+// row returns a collection with its present counts. n.mu must be held.
+func (n *memory) row(c *memoryCollection) *snippet.Collection {
+	n.rowsRead++
+	now := c.Collection
+	now.NextSnippet = uint64(len(c.texts))
+	now.Embedded = uint64(len(c.vectors))
+	for _, text := range c.texts {
+		if text != "" {
+			now.Snippets++
+		}
+	}
+	return &now
+}
+
+func (n *memory) ChangedCollections(since uint64) (names []string, next uint64, known bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if since <= n.forgotten {
+		return nil, n.applied, false
+	}
+	for _, c := range n.colls {
+		if c.changedAt > since {
+			names = append(names, c.Name)
+		}
+	}
+	return names, n.applied, true
+}
+
+// write counts a write to a collection, and returns the collection. n.mu must be held.
+func (n *memory) write(coll int) *memoryCollection {
+	n.applied++
+	n.colls[coll].changedAt = n.applied
+	return n.colls[coll]
 }
 
 func (n *memory) Unembedded(_ context.Context, coll uint32, from, to uint64) (list []snippet.NumberedText, err error) {
@@ -87,9 +133,8 @@ func (n *memory) Unembedded(_ context.Context, coll uint32, from, to uint64) (li
 func (n *memory) Propose(_ context.Context, c *command.Command) (*command.Result, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.applied++
 	set := c.GetMutation().GetSetVectors()
-	coll := n.colls[set.GetCollectionId()]
+	coll := n.write(int(set.GetCollectionId()))
 	coll.CheckedBelow = max(coll.CheckedBelow, set.GetCheckedBelow())
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	for _, v := range set.GetVectors() {
@@ -105,19 +150,18 @@ func (n *memory) Propose(_ context.Context, c *command.Command) (*command.Result
 func (n *memory) add(coll int, texts ...string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.applied++
 	if coll == len(n.colls) {
 		c := snippet.Collection{ID: uint32(coll), Name: fmt.Sprintf("c%d", coll), Embedder: "e"}
 		n.colls = append(n.colls, &memoryCollection{Collection: c, vectors: map[uint64][]byte{}})
 	}
-	n.colls[coll].texts = append(n.colls[coll].texts, texts...)
+	c := n.write(coll)
+	c.texts = append(c.texts, texts...)
 }
 
 func (n *memory) remove(coll int, number uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.applied++
-	n.colls[coll].texts[number] = ""
+	n.write(coll).texts[number] = ""
 }
 
 // embedded returns how many texts of a collection have a vector.

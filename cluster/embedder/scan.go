@@ -28,6 +28,8 @@ type scanCursor struct {
 	// find below it. At 0 the scan of old texts ends, so a short backlog doesn't cost a scan of the whole collection.
 	first, unfound uint64
 
+	// name is that of the collection.
+	name     string
 	embedder string
 	// settled is false as long as the embedder is only a guess, so that no batch has been started for it.
 	settled bool
@@ -99,7 +101,7 @@ func newScanCursor(c *snippet.Collection) *scanCursor {
 	return &scanCursor{
 		waiting: c.IsWaiting(), closings: c.Next.Closings,
 		next: start, old: start, first: c.NextSnippet, unfound: c.Unembedded(),
-		embedder: c.Embedder, dropping: c.StaleBelow > 0,
+		name: c.Name, embedder: c.Embedder, dropping: c.StaleBelow > 0,
 		checked: c.CheckedBelow, recorded: c.CheckedBelow,
 	}
 }

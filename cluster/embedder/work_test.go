@@ -40,7 +40,7 @@ func TestAnOwnersTextsAreTakenInTheOrderOfWriting(t *testing.T) {
 	work := termOf(m)
 	state := unembedded{owners: []string{"a"}}
 	for _, texts := range []uint64{there, there + 500} {
-		if _, err := work.scan(t.Context(), state, work.withWork(collectionOf(texts))); err != nil {
+		if _, err := work.scan(t.Context(), state, work.withWork(collectionOf(texts), nil)); err != nil {
 			t.Fatal(err)
 		}
 	}

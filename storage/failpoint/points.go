@@ -281,6 +281,8 @@ const (
 	QdrantPoints Name = "qdrant.batch_points"
 	// The size above which a put is staged in chunks.
 	StagedAbove Name = "staging.above_bytes"
+	// Writes of collections that a database remembers for the embedder.
+	ChangedNames Name = "changed.names"
 )
 
 // kind is what a failpoint can do.
@@ -326,7 +328,7 @@ var points = map[Name]kind{
 	ExpireMaxRows: value, LogFileBytes: value, WordsSnippets: value, ClockOffset: value, ClockDrift: value,
 	StepWork: value, StepMargin: value, EntryMemory: value, FoundDocuments: value, BatchResultBytes: value,
 	UploadDocuments: value, QdrantPoints: value, StagedAbove: value,
-	FactOperations: value,
+	FactOperations: value, ChangedNames: value,
 }
 
 // Names returns all failpoints except values, in no particular order.

@@ -49,6 +49,8 @@ var _ interface {
 
 // The optional methods of embedder.State.
 var _ interface {
+	ChangedCollections(since uint64) (names []string, next uint64, known bool)
+	Collection(name string) (*snippet.Collection, error)
 	FindSnippets(ctx context.Context, coll uint32, from, to uint64,
 		match func(title string, text []byte) bool, found func(*snippet.Document, *snippet.Snippet)) error
 	WithoutVector(ctx context.Context, c *snippet.Collection, from, to uint64) ([]snippet.NumberedText, error)

@@ -1,0 +1,132 @@
+package embedder
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// This file decides which collections a poll covers: those that a write has changed, and those that are busy. All
+// others are at rest, and cost a poll nothing.
+//
+// Invariant E1: a collection is at rest only if no poll would do anything for it until its row changes, or until one of
+// its batches fails. Whatever else makes a poll act, such as a timer or an answer of another shard, needs a case in
+// isBusy. Otherwise the collection's texts would silently get no vectors.
+
+// changesState has the methods of *storage.View that tell which collections have changed.
+type changesState interface {
+	ChangedCollections(since uint64) (names []string, next uint64, known bool)
+	Collection(name string) (*snippet.Collection, error)
+}
+
+// changesOf looks up the methods that the released interface State can't get. Another program's State may lack them,
+// and then never knows what has changed.
+func changesOf(state State) changesState {
+	if changes, ok := state.(changesState); ok {
+		return changes
+	}
+	return unknownChanges{}
+}
+
+type unknownChanges struct{}
+
+func (unknownChanges) ChangedCollections(uint64) ([]string, uint64, bool) { return nil, 0, false }
+func (unknownChanges) Collection(string) (*snippet.Collection, error)     { return nil, nil }
+
+// polledGeneration is what the last poll of a collection has seen of one generation of its vectors.
+type polledGeneration struct {
+	space      uint32
+	embedder   string
+	unembedded uint64
+}
+
+// collectionsToPoll returns the collections that a poll covers, and the names of all that it covers, which include the
+// deleted ones. retried names collections to cover in any case. A poll covers everything if the state doesn't know what
+// has changed, as at the beginning of a term.
+func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.Collection, names []string, err error) {
+	changes := changesOf(state)
+	names, next, known := changes.ChangedCollections(t.changesSince)
+	t.changesSince = next
+	if !known {
+		list, err = state.Collections("", 0)
+		return list, slices.Collect(maps.Keys(t.generations)), err
+	}
+	names = append(names, retried...)
+	slices.Sort(names)
+	names = slices.Compact(names)
+	changed := names
+	list = make([]snippet.Collection, 0, len(t.busy)+len(changed))
+	// A busy collection that hasn't changed needs no read.
+	for i := range t.busy {
+		if _, found := slices.BinarySearch(changed, t.busy[i].Name); !found {
+			list = append(list, t.busy[i])
+			names = append(names, t.busy[i].Name)
+		}
+	}
+	for _, name := range changed {
+		c, err := changes.Collection(name)
+		if err != nil {
+			return nil, nil, err
+		}
+		if c != nil {
+			list = append(list, *c)
+		}
+	}
+	return list, names, nil
+}
+
+// takeGenerations removes what earlier polls have recorded of some collections, and returns it.
+func (t *term) takeGenerations(names []string) (taken []polledGeneration) {
+	for _, name := range names {
+		for _, g := range t.generations[name] {
+			t.unembedded[g.embedder] -= g.unembedded
+			taken = append(taken, g)
+		}
+		delete(t.generations, name)
+	}
+	return taken
+}
+
+// recordGeneration records a generation that has an embedder on this node.
+func (t *term) recordGeneration(c *snippet.Collection) {
+	g := polledGeneration{space: c.VectorSpace(), embedder: c.Embedder, unembedded: c.Unembedded()}
+	t.generations[c.Name] = append(t.generations[c.Name], g)
+	t.unembedded[g.embedder] += g.unembedded
+}
+
+// keepBusy ends a poll. It keeps the rows of those polled collections that the next poll must cover too.
+func (t *term) keepBusy(polled []snippet.Collection) {
+	t.busy = nil
+	for i := range polled {
+		c := &polled[i]
+		cur := t.cursors[c.VectorSpace()]
+		switch {
+		case t.isBusy(c, cur):
+			row := *c
+			row.Embedder = cmp.Or(t.standsInFor[c.VectorSpace()], c.Embedder) // the next poll chooses again
+			t.busy = append(t.busy, row)
+		case cur != nil && cur.coll != nil:
+			cur.coll = new(*c) // a pointer into the list would keep the whole list in memory
+		}
+	}
+}
+
+// isBusy reports whether a poll may have something to do for a collection that hasn't changed (E1). cur may be nil.
+func (t *term) isBusy(c *snippet.Collection, cur *scanCursor) bool {
+	switch {
+	case c.Changing() || c.Retiring(): // superviseChanges ends the tasks of a collection that it doesn't see
+		return true
+	case cur == nil: // a stand-in may turn up, or the choice of the settings may end
+		return c.Embedder != "" && t.mayHaveWork(c)
+	case cur.coll == nil: // its texts wait for a comparison, for other shards, or for old vectors to go
+		return true
+	}
+	isScanned := cur.next >= c.NextSnippet && (cur.old == 0 || cur.unfound == 0)
+	_, mustRecord := cur.checkedToRecord(c)
+	isChecked := cur.checked == c.NextSnippet && !mustRecord && cur.outdated == nil
+	// While texts are queued, each poll must confirm that the model may embed them. Texts that the model has refused
+	// stay without a vector, but aren't queued, so they keep no collection busy.
+	return !isScanned || !isChecked || t.backlogs[cur.embedder].has(cur)
+}
