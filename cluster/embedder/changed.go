@@ -4,16 +4,22 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file decides which collections a poll covers: those that a write has changed, and those that are busy. All
-// others are at rest, and cost a poll nothing.
+// This file decides which collections a poll covers. It always covers those that a write has changed, and those that
+// are busy. Those that only wait in the backlog are covered at intervals. All others are at rest, and cost nothing.
 //
 // Invariant E1: a collection is at rest only if no poll would do anything for it until its row changes, or until one of
 // its batches fails. Whatever else makes a poll act, such as a timer or an answer of another shard, needs a case in
 // isBusy. Otherwise the collection's texts would silently get no vectors.
+
+// confirmPause is what each queued collection adds to the interval at which polls confirm that the model may still
+// embed their texts. A few collections are thus confirmed by nearly every poll, and the most that a cluster may have
+// once a second. If each poll confirmed all, a backlog in many collections would take quadratic time.
+const confirmPause = 100 * time.Microsecond
 
 // changesState has the methods of *storage.View that tell which collections have changed.
 type changesState interface {
@@ -50,6 +56,7 @@ func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.
 	names, next, known := changes.ChangedCollections(t.changesSince)
 	t.changesSince = next
 	if !known {
+		clear(t.queued)
 		list, err = state.Collections("", 0)
 		return list, slices.Collect(maps.Keys(t.generations)), err
 	}
@@ -66,6 +73,7 @@ func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.
 		}
 	}
 	for _, name := range changed {
+		delete(t.queued, name)
 		c, err := changes.Collection(name)
 		if err != nil {
 			return nil, nil, err
@@ -73,6 +81,14 @@ func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.
 		if c != nil {
 			list = append(list, *c)
 		}
+	}
+	if time.Since(t.confirmed) >= confirmPause*time.Duration(len(t.queued)) {
+		for name, c := range t.queued {
+			list = append(list, *c)
+			names = append(names, name)
+		}
+		clear(t.queued)
+		t.confirmed = time.Now()
 	}
 	return list, names, nil
 }
@@ -96,19 +112,25 @@ func (t *term) recordGeneration(c *snippet.Collection) {
 	t.unembedded[g.embedder] += g.unembedded
 }
 
-// keepBusy ends a poll. It keeps the rows of those polled collections that the next poll must cover too.
-func (t *term) keepBusy(polled []snippet.Collection) {
+// keepUnfinished ends a poll. It keeps the rows of those polled collections that later polls must cover too.
+func (t *term) keepUnfinished(polled []snippet.Collection) {
 	t.busy = nil
 	for i := range polled {
 		c := &polled[i]
 		cur := t.cursors[c.VectorSpace()]
-		switch {
-		case t.isBusy(c, cur):
-			row := *c
-			row.Embedder = cmp.Or(t.standsInFor[c.VectorSpace()], c.Embedder) // the next poll chooses again
+		row := *c
+		row.Embedder = cmp.Or(t.standsInFor[c.VectorSpace()], c.Embedder) // each poll chooses again
+		if t.isBusy(c, cur) {
 			t.busy = append(t.busy, row)
-		case cur != nil && cur.coll != nil:
-			cur.coll = new(*c) // a pointer into the list would keep the whole list in memory
+			continue
+		}
+		if cur == nil {
+			continue
+		}
+		cur.coll = new(*c) // a pointer into the list would keep the whole list in memory
+		// Texts that the model has refused stay without a vector, but aren't queued, so their collection is at rest.
+		if t.backlogs[cur.embedder].has(cur) {
+			t.queued[c.Name] = new(row)
 		}
 	}
 }
@@ -126,7 +148,5 @@ func (t *term) isBusy(c *snippet.Collection, cur *scanCursor) bool {
 	isScanned := cur.next >= c.NextSnippet && (cur.old == 0 || cur.unfound == 0)
 	_, mustRecord := cur.checkedToRecord(c)
 	isChecked := cur.checked == c.NextSnippet && !mustRecord && cur.outdated == nil
-	// While texts are queued, each poll must confirm that the model may embed them. Texts that the model has refused
-	// stay without a vector, but aren't queued, so they keep no collection busy.
-	return !isScanned || !isChecked || t.backlogs[cur.embedder].has(cur)
+	return !isScanned || !isChecked
 }

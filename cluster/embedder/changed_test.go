@@ -82,6 +82,29 @@ func TestABacklogIsEmbeddedWithoutBeingReadAgain(t *testing.T) {
 	})
 }
 
+func TestQueuedCollectionsAreConfirmedAtIntervals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const collections = 200
+		n := &memory{}
+		for coll := range collections {
+			n.add(coll, "a text")
+		}
+		work, poll := polling(t, n, &fakeModel{})
+		for range 3 {
+			poll()
+		}
+		if work.collections > collections/4 {
+			t.Errorf("a poll without a pause has covered %d collections", work.collections)
+		}
+		time.Sleep(collections * confirmPause)
+		waiting := len(work.queued)
+		poll()
+		if waiting < collections/2 || work.collections < waiting {
+			t.Errorf("after the interval, a poll has covered %d of %d queued collections", work.collections, waiting)
+		}
+	})
+}
+
 func TestAPollCoversAllCollectionsIfTheChangesAreForgotten(t *testing.T) {
 	for _, forgets := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -130,7 +153,7 @@ func TestACursorAtRestKeepsNoListOfCollections(t *testing.T) {
 	list := []snippet.Collection{{ID: 1, Embedder: "e"}, {ID: 2}}
 	other := weak.Make(&list[1])
 	work.withWork(list, nil)
-	work.keepBusy(list)
+	work.keepUnfinished(list)
 	runtime.GC()
 	if other.Value() != nil || work.cursors[1].coll.ID != 1 {
 		t.Error("the list is still in memory")
