@@ -82,6 +82,8 @@ func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
 	c := newTestCluster(t)
 	leader := c.start("n1", 1)
 	c.allReady()
+	leader.sm.upgrade(command.PurgeLevel)
+	leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // the first level with tombstones
 	commands := 0
 	sweeper := *leader.leadership
 	sweeper.expired = func(context.Context, int64) (*command.Command, error) {

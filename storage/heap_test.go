@@ -50,11 +50,12 @@ func TestTheStatisticsExplainTheHeapOfManyCollections(t *testing.T) {
 		for i := range count {
 			name := fmt.Sprint(prefix, i)
 			commit(t, db, func(b *Batch) {
-				c := newCollection(t, b, name)
-				c.Analyzer = "english" // it caches stems
-				c.Dimension = 8
-				c.LastOrdinal = 1
-				c.NextSnippet = 1
+				id, err := b.NewCollectionID()
+				must(t, err)
+				c := &snippet.Collection{
+					Name: name, ID: id, Metric: snippet.Cosine, Dimension: 8, LastOrdinal: 1, NextSnippet: 1,
+					Analyzer: "english", // it caches stems
+				}
 				content := randomProse(random, 1200)
 				d := &snippet.Document{ID: "d", Ordinal: 1, SnippetCount: 1, EmbeddedCount: 1}
 				s := &snippet.Snippet{
@@ -73,6 +74,9 @@ func TestTheStatisticsExplainTheHeapOfManyCollections(t *testing.T) {
 	before := unexplainedHeap(t, db)
 	fill("more", collections)
 	each := (unexplainedHeap(t, db) - before) / collections
+	if flushed := db.words.Stats().WordSegments; flushed < collections {
+		t.Fatalf("only %d collections were flushed", flushed)
+	}
 	t.Logf("%d bytes for each collection", each)
 	if each > bytesPerCollection {
 		t.Errorf("each collection takes %d bytes that no figure counts, want at most %d", each, bytesPerCollection)
