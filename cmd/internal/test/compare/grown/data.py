@@ -55,6 +55,10 @@ class Data:
         """Return a vector near the topic's centre, in base64."""
         return "".join(self._vector_part(topic + i) for i in range(parts or self._vector_parts))
 
+    def prose(self, length: int) -> str:
+        """Return a text of about that many characters."""
+        return " ".join(self.random.choices(self._pieces, k=length // 100))
+
     def _vector_part(self, topic: int) -> str:
         # Take the topic's centre, randomize the mantissas of its floats, and flip a tenth of their signs. Treating the
         # whole vector as one large integer makes this fast enough for millions of vectors without numpy.

@@ -8,13 +8,15 @@ import tempfile
 import zlib
 from pathlib import Path
 
+import many
+import steps
 from data import Data
 from run import SMALL_MEMORY_LIMIT, Settings, run_step
-from steps import STEPS
 from table import print_header
 from texts import generated_pieces, pieces_from
 
 MIN_SIZE = 1000  # snippets; with fewer, the small owners might have no documents
+STEPS = steps.STEPS | many.STEPS
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -54,7 +56,8 @@ def main() -> None:
         loaded = folder / f"loaded-{args.size}-{zlib.crc32(ascii(pieces).encode()):08x}"
         settings = Settings(args.snipdb.resolve(), args.snipctl.resolve(), loaded, args.flags, args.small_memory)
         names = [name for name in args.steps or STEPS if name != "load"]
-        if "load" in args.steps or not loaded.exists():
+        needs_loaded = any(name in steps.STEPS for name in names)
+        if "load" in args.steps or (needs_loaded and not loaded.exists()):
             names.insert(0, "load")
         print_header(f"{args.size:,} snippets")
         for name in names:

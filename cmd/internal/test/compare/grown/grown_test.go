@@ -1,9 +1,10 @@
 // Package grown runs the tests of the Python program in this folder, which is make bench-grown.
 //
-//   - grown.py reads the arguments, and runs the steps of steps.py.
+//   - grown.py reads the arguments, and runs the steps of steps.py and many.py.
 //   - run.py owns a step's processes and files, and table.py measures its parts.
 //   - process.py watches a process, pagecache.py counts its disk reads, and node.py talks to a node.
 //   - data.py makes documents and queries from the pieces of texts.py.
+//   - cgroup.py limits a node's memory, and model.py is a mock model server.
 package grown
 
 import (

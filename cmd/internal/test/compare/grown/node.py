@@ -135,7 +135,7 @@ class Node:
         wait_until("the node is ready", lambda: self.attempt("GET", "/readyz")[0] == 200, 0.1)
         return self
 
-    def settle(self, seconds: float = 2) -> "Node":
+    def settle(self, seconds: float = 2, quiet_cpu: float = QUIET_CPU) -> "Node":
         """Wait until the node has done no background work for the given number of seconds."""
 
         def is_quiet() -> bool:
@@ -144,7 +144,7 @@ class Node:
             used = self.process.usage().cpu_seconds - before
             # Check the metrics too, because work that waits for a slow disk takes little CPU time.
             running = self.metric("(?:running_compactions|running_flushes|vector_loading_collections)")
-            return used < QUIET_CPU * seconds and not running
+            return used < quiet_cpu * seconds and not running
 
         wait_until("the node is quiet", is_quiet, 0.3)
         return self

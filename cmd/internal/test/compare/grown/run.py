@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from cgroup import MemoryGroup
 from data import Data
 from node import Node
 from process import Process, StepError
@@ -36,10 +37,20 @@ class Run:
         self.processes: list[Process] = []
         self.nodes: list[Node] = []  # the nodes that the step hasn't stopped yet
         self.failures: list[str] = []
+        self.groups: dict[Path, MemoryGroup] = {}  # by the data directory of the node
+
+    def confine(self, name: str, limit_bytes: int) -> bool:
+        """Have a node start in a memory cgroup of its own. Return False if none can be created."""
+        try:
+            self.groups[self.folder / name] = MemoryGroup(f"snipdb-bench-{os.getpid()}-{name}", limit_bytes)
+        except OSError:
+            return False
+        return True
 
     def _spawn(self, program: Path, *arguments: str, data_dir: Path | None = None) -> Process:
         log = self.folder / f"{program.name}-{len(self.processes)}.log"
-        process = Process([str(program), *arguments], log, data_dir)
+        launcher = self.groups[data_dir].launcher() if data_dir in self.groups else []
+        process = Process([*launcher, str(program), *arguments], log, data_dir)
         self.processes.append(process)
         return process
 
@@ -107,4 +118,6 @@ def run_step(step: Callable[[Run], None], settings: Settings, data: Data) -> lis
         finally:
             for process in run.processes:
                 process.stop(signal.SIGKILL)
+            for group in run.groups.values():
+                group.remove()
     return run.failures

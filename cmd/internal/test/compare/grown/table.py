@@ -45,7 +45,7 @@ class Row:
         self._over.set()
         self._threads.shutdown()
         cpu, written, backed_up, seconds = (now - then for now, then in zip(self._totals(), self._before, strict=True))
-        memory = max(process.row_memory for process in self._run.processes)
+        memory = max((process.row_memory for process in self._run.processes), default=0)
         sizes = (max(written - backed_up, 0), self.sent_bytes + backed_up, memory, self._peak_disk.result())
         retries = sum(node.retries for node in self._run.nodes)
         if retries:
