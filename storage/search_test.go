@@ -290,6 +290,21 @@ func reindexed(tb testing.TB, db *DB, c *snippet.Collection) *textindex.WordsRec
 	return r
 }
 
+// pausedWords makes the background goroutine wait for resume when it opens a view, once pause has a value.
+type pausedWords struct {
+	wordsDB
+	pause, resume chan struct{}
+}
+
+func (p pausedWords) View() (textindex.View, error) {
+	select {
+	case <-p.pause:
+		<-p.resume
+	default:
+	}
+	return p.wordsDB.View()
+}
+
 // A segment may be written while the collection is deleted, and the process may end before it
 // cleans up.
 func TestNothingOfADeletedCollectionStaysInTheTextIndex(t *testing.T) {
@@ -299,9 +314,11 @@ func TestNothingOfADeletedCollectionStaysInTheTextIndex(t *testing.T) {
 	shared := newShared(t, o)
 	db, err := Open(dir, o, shared)
 	must(t, err)
-	var c, other *snippet.Collection
+	words := pausedWords{wordsDB{db}, make(chan struct{}, 1), make(chan struct{})}
+	reopenWords(t, db, words, textindex.Options{SegmentSnippets: o.SegmentSnippets})
+	var c *snippet.Collection
 	commit(t, db, func(b *Batch) {
-		c, other = newCollection(t, b, "c"), newCollection(t, b, "other")
+		c = newCollection(t, b, "c")
 		put(t, b, c, "d", owner(1), 30, 0)
 	})
 	var rows map[string][]byte
@@ -310,11 +327,15 @@ func TestNothingOfADeletedCollectionStaysInTheTextIndex(t *testing.T) {
 		return len(rows) > 30
 	})
 	gone := func() bool { return len(wordsOf(t, db, c.ID)) == 0 }
+	must(t, db.words.Purge(t.Context())) // waits for the end of the flush
+	words.pause <- struct{}{}
 	commit(t, db, func(b *Batch) { must(t, b.DeleteCollection(c)) })
+	if !gone() {
+		t.Error("the commit has left rows")
+	}
+	putWords(t, db, rows) // as if the background goroutine had been writing a segment meanwhile
+	close(words.resume)
 	eventually(t, "no rows", gone)
-	putWords(t, db, rows) // as if a segment was written meanwhile
-	commit(t, db, func(b *Batch) { must(t, b.DeleteCollection(other)) })
-	eventually(t, "no rows after another deletion", gone)
 	putWords(t, db, rows)
 	must(t, db.Close())
 	db, err = Open(dir, o, shared)
