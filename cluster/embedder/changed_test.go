@@ -120,7 +120,7 @@ func TestAPollCoversAllCollectionsIfTheChangesAreForgotten(t *testing.T) {
 			}
 			repeat(3, poll)
 			if n.embedded(0) != 2 || work.unembedded["e"] != 0 {
-				t.Errorf("forgets %t: %d vectors, and %d texts count as pending", forgets, n.embedded(0), work.unembedded["e"])
+				t.Errorf("forgets %t: %d vectors, %d pending", forgets, n.embedded(0), work.unembedded["e"])
 			}
 			if len(work.cursors) != 1 || len(work.progress) != 1 || len(work.generations) != 1 {
 				t.Errorf("forgets %t: the deleted collection is among %v", forgets, work.cursors)

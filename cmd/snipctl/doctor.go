@@ -264,8 +264,13 @@ func (a *app) checkAt(
 		return err
 	})
 	if err != nil {
-		advice := accessAdvice(err, "Run the command again when the node responds.")
-		return []doctor.Check{{Name: name, Where: endpoint, Verdict: doctor.Skip, Found: remote.Cause(err), Advice: advice}}
+		return []doctor.Check{{
+			Name:    name,
+			Where:   endpoint,
+			Verdict: doctor.Skip,
+			Found:   remote.Cause(err),
+			Advice:  accessAdvice(err, "Run the command again when the node responds."),
+		}}
 	}
 	return checks
 }

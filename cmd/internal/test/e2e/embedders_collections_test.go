@@ -159,7 +159,8 @@ func TestNoCollectionIsMissedAfterAMigrationOrAChangeOfModel(t *testing.T) {
 
 	proctest.InParallel(t, 8, collectionsOfMany, func(i int) error {
 		return proctest.Until(proctest.Timeout, func() error {
-			answer, err := first.Do(t.Context(), http.MethodPost, pathOfMany(i)+"/reembed", map[string]any{"embedder": "next"})
+			body := map[string]any{"embedder": "next"}
+			answer, err := first.Do(t.Context(), http.MethodPost, pathOfMany(i)+"/reembed", body)
 			if err == nil && answer.Status != http.StatusAccepted {
 				err = fmt.Errorf("reembed: %d %s", answer.Status, answer.Body)
 			}
