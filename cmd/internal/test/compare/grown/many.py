@@ -3,7 +3,7 @@
 import json
 import signal
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -29,12 +29,15 @@ def _count(run: Run) -> int:
     return min(run.data.snippets // SNIPPETS, MAX_COLLECTIONS)
 
 
-def _fill(run: Run, nodes: Sequence[Node], numbers: range) -> None:
-    """Create collections by writing a document to each. A write that is refused for a while is retried."""
+def _fill(run: Run, nodes: Sequence[Node], numbers: range, *, as_owners: bool = False) -> None:
+    """Write a document for each number, into a new collection or for a new owner. Refused writes are retried."""
 
     def write(n: int) -> None:
-        content = [run.data.prose(SNIPPET_BYTES) for _ in range(SNIPPETS)]
-        nodes[n % len(nodes)].call("PUT", f"/v1/collections/base-{n}/docs/manual", json.dumps({"content": content}))
+        document: dict[str, object] = {"content": [run.data.prose(SNIPPET_BYTES) for _ in range(SNIPPETS)]}
+        if as_owners:
+            document["owner"] = {"type": "user", "id": f"u{n}"}
+        collection = "all" if as_owners else f"base-{n}"
+        nodes[n % len(nodes)].call("PUT", f"/v1/collections/{collection}/docs/manual-{n}", json.dumps(document))
 
     with ThreadPoolExecutor(WRITERS) as pool:
         list(pool.map(write, numbers))
@@ -50,9 +53,9 @@ def _collections(node: Node) -> Iterator[Any]:
         cursor = page.get("next_cursor") or None
 
 
-def _wait_for_vectors(node: Node, collections: int) -> None:
+def _wait_for_vectors(node: Node, documents: int) -> None:
     deadline = time.monotonic() + EMBED_SECONDS
-    while missing := collections * SNIPPETS - sum(c["embedded"] for c in _collections(node) if c["name"] != "notes"):
+    while missing := documents * SNIPPETS - sum(c["embedded"] for c in _collections(node) if c["name"] != "notes"):
         if time.monotonic() > deadline:
             raise StepError(f"{missing} snippets have no vector")
         time.sleep(2)
@@ -101,12 +104,21 @@ def many_failover(run: Run) -> None:
 
 def many_costs(run: Run) -> None:
     """One node with a model shows what the other collections add to a put, to idling and to a start."""
+    _measure_costs(run, as_owners=False)
+
+
+def many_owners(run: Run) -> None:
+    """The same texts belong to as many owners in one collection."""
+    _measure_costs(run, as_owners=True)
+
+
+def _measure_costs(run: Run, *, as_owners: bool) -> None:
     others = _count(run) - 1  # the puts need a collection too
     with mock_model(run.folder) as model:
         node = run.start("n1", model).ready()
         for numbers in (range(FEW_COLLECTIONS), range(FEW_COLLECTIONS, others)):
-            with Row(run, f"fill and embed {numbers.stop:,} collections"):
-                _fill(run, [node], numbers)
+            with Row(run, f"fill and embed {numbers.stop:,} {'owners' if as_owners else 'collections'}"):
+                _fill(run, [node], numbers, as_owners=as_owners)
                 _wait_for_vectors(node, numbers.stop)
                 node.settle(quiet_cpu=QUIET_CPU)
             _measure_puts(run, node, numbers.stop)
@@ -128,4 +140,4 @@ def _measure_puts(run: Run, node: Node, others: int) -> None:
         row.notes.append(f"{(node.process.usage().cpu_seconds - before) / PUTS * 1000:.1f} ms of CPU time each")
 
 
-STEPS: dict[str, Callable[[Run], None]] = {"many": many, "many-failover": many_failover, "many-costs": many_costs}
+STEPS = {step.__name__.replace("_", "-"): step for step in (many, many_failover, many_costs, many_owners)}
