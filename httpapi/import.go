@@ -108,6 +108,11 @@ func importDocuments(x *exchange) (*reply, error) {
 	if err == nil {
 		err = x.checkCollectionExists()
 	}
+	if err == nil && x.s.isStopping() {
+		// A draining node still serves its open connections. It would end the import before the first line, but after
+		// the status 200, so that no proxy would try another node.
+		err = contract.ErrShutdown
+	}
 	if err != nil {
 		x.endConnection() // the body is not read to its end
 		return nil, err

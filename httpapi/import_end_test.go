@@ -157,6 +157,16 @@ func TestShutdownDuringAnImport(t *testing.T) {
 	}
 }
 
+func TestADrainingNodeRefusesAnImport(t *testing.T) {
+	n := startNode(t, func(*settings) {})
+	n.server.stop() // the first step of Shutdown, after which open connections are still served
+	var problem wire.Problem
+	n.want(t, 503, &problem, "POST", "/v1/collections/c/import", `{"id":"a"}`, "Content-Type", wire.TypeNDJSON)
+	if problem.Outcome != contract.OutcomeNotApplied {
+		t.Errorf("%+v", problem)
+	}
+}
+
 // If the body is truncated, its last line may be incomplete, even if it looks complete. It must not be
 // applied.
 func TestImportWithATruncatedBody(t *testing.T) {
