@@ -61,3 +61,21 @@ func TestOnlyLargeMetadataEndsAPage(t *testing.T) {
 		}
 	}
 }
+
+func TestASmallDocumentIsNotReadTogetherWithALargeOne(t *testing.T) {
+	shared := newShared(t, small())
+	db, err := Open(t.TempDir(), small(), shared)
+	must(t, err)
+	t.Cleanup(func() { must(t, db.Close()) })
+	c, _ := putPadded(t, db, "large", 1, snippet.MaxMetadataBytes)
+	must(t, db.Flush())
+	v, err := db.View()
+	must(t, err)
+	defer v.Close()
+	before := shared.Stats().BlockCacheBytes
+	d, err := v.Document(c.ID, fmt.Sprintf("%03d", 2*missesAtFirst-1)) // the row before the large one
+	must(t, err)
+	if read := int64(shared.Stats().BlockCacheBytes - before); d == nil || read > 64<<10 {
+		t.Errorf("%d bytes of blocks were read for %+v", read, d)
+	}
+}

@@ -103,6 +103,9 @@ func (r *resolved) applyTable(o *grocksdb.Options, cf int, s *Shared) {
 	t := newTableOptions()
 	defer freeTableOptions(t)
 	t.SetBlockSize(int(r.value("block_size", cf).num))
+	// A row that doesn't fit begins a new block. By default it joins a block that is less than 90 % full, and whoever
+	// reads a small row of that block then reads the large one too. RocksDB takes 100 to mean that the rule is off.
+	t.SetBlockSizeDeviation(99)
 	t.SetFormatVersion(tableFormatVersion)
 	// Indexes and filters are within the memory budget.
 	t.SetCacheIndexAndFilterBlocks(true)
