@@ -24,6 +24,21 @@ func openWithoutFilterIndex(t *testing.T) *DB {
 	return db
 }
 
+func TestACollectionWithoutRoomForItsFilterIndexIsNamed(t *testing.T) {
+	db := openWithoutFilterIndex(t)
+	putPadded(t, db, "unfiltered", 1, 100)
+	c, _ := putPadded(t, db, "filtered", 1, 100)
+	v, err := db.View()
+	must(t, err)
+	defer v.Close()
+	db.filters.Snapshot(c.ID, db.Position().Index)
+	eventually(t, "the collection is named", func() bool {
+		names, err := v.WithoutFilterIndex()
+		must(t, err)
+		return slices.Equal(names, []string{"filtered"})
+	})
+}
+
 // withAndWithoutFilterIndex runs a test on a database with filter indexes and on one without. ready waits until a
 // collection has its index, if it gets one.
 func withAndWithoutFilterIndex(t *testing.T, test func(t *testing.T, db *DB, ready func(*snippet.Collection))) {

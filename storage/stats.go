@@ -2,6 +2,7 @@ package storage
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/snipdb/snipdb/storage/internal/docindex"
@@ -198,4 +199,23 @@ func (db *DB) property(name string) uint64 {
 func (db *DB) familyProperty(cf int, name string) uint64 {
 	v, _ := db.n.db.GetIntPropertyCF("rocksdb."+name, db.n.families[cf].h)
 	return v
+}
+
+// WithoutFilterIndex returns the names of the collections that are being filtered without an index, because it doesn't
+// fit into memory.
+func (v *View) WithoutFilterIndex() (names []string, err error) {
+	if v.db.filters == nil {
+		return nil, nil
+	}
+	lost := v.db.filters.Lost()
+	if len(lost) == 0 {
+		return nil, nil
+	}
+	all, err := v.Collections("", 0)
+	for _, c := range all {
+		if slices.Contains(lost, c.ID) {
+			names = append(names, c.Name)
+		}
+	}
+	return names, err
 }

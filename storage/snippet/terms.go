@@ -79,9 +79,19 @@ func (v operand) sortKey() (float64, Scale) {
 
 // Terms yields the terms of canonical metadata, each with its field as Condition.Field names it. A field has a term for
 // each value that a filter finds at its path, and for the elements of these values if they are lists. Both slices are
-// valid until the next term. A top-level key with a dot is also a term itself, of dottedField.
+// valid until the next term. A top-level key with a dot is also a term itself, of dottedField. Large metadata has
+// only some of its terms: see BulkyField.
 func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 	return func(yield func([]byte, Term) bool) {
+		budget := len(metadata)
+		if len(metadata) > OldMetadataBytes {
+			budget = termBudget
+		}
+		share, ok := divideBudget(metadata, budget)
+		if !ok {
+			yield([]byte(BulkyField), bulkyTerm(""))
+			return
+		}
 		w := termWalk{yield: yield}
 		for name := range objectFields(metadata) {
 			if hasDot(name) {
@@ -97,14 +107,11 @@ func Terms(metadata []byte) iter.Seq2[[]byte, Term] {
 				continue
 			}
 			path := append(field[:0], unquoted(name)...)
-			if !w.value(path, raw) {
-				return
-			}
 			// A filter can name a top-level field with a dot, but nothing below it: nested paths are split at every dot.
-			if !hasDot(name) && !w.children(path, raw) {
+			if !w.member(path, raw, share, true, !hasDot(name)) {
 				return
 			}
-			if hasDot(name) && !w.value([]byte(dottedField), name) {
+			if hasDot(name) && !w.value([]byte(dottedField), name, 0) {
 				return
 			}
 		}
@@ -119,29 +126,40 @@ type termWalk struct {
 	term   Term
 }
 
-// value yields the terms of one value.
-func (w *termWalk) value(path, raw []byte) bool {
-	w.term = appendTerm(w.term[:0], canonicalValue(raw), 0)
-	if !w.yield(path, w.term) {
-		return false
-	}
-	if raw[0] != '[' {
-		return true
-	}
-	for element := range arrayElements(raw) {
-		w.term = appendTerm(w.term[:0], canonicalValue(element), termElement)
-		if !w.yield(path, w.term) {
-			return false
-		}
-	}
-	return true
+// value yields the term of one value.
+func (w *termWalk) value(path, raw []byte, flags byte) bool {
+	w.term = appendTerm(w.term[:0], canonicalValue(raw), flags)
+	return w.yield(path, w.term)
 }
 
-// children yields the terms of the fields in an object, or in the objects of a list.
-func (w *termWalk) children(parent, raw []byte) bool {
+// member yields the terms of a member of an object, and of what is inside it as far as the budget allows. visible says
+// that a filter finds the value at this path, and nests that it finds the fields below it.
+func (w *termWalk) member(path, raw []byte, budget int, visible, nests bool) bool {
+	if visible && !w.value(path, raw, 0) {
+		return false
+	}
+	if raw[0] != '[' && raw[0] != '{' {
+		return true
+	}
+	share, ok := divideBudget(raw, budget)
+	if !ok {
+		return w.yield([]byte(BulkyField), bulkyTerm(string(path)+"."))
+	}
+	if visible && raw[0] == '[' {
+		for element := range arrayElements(raw) {
+			if !w.value(path, element, termElement) {
+				return false
+			}
+		}
+	}
+	return !nests || w.children(path, raw, share)
+}
+
+// children yields the terms of the fields in an object, or in the objects of a list. Each field has the budget share.
+func (w *termWalk) children(parent, raw []byte, share int) bool {
 	if raw[0] == '[' {
 		for element := range arrayElements(raw) {
-			if element[0] == '{' && !w.children(parent, element) {
+			if element[0] == '{' && !w.children(parent, element, share) {
 				return false
 			}
 		}
@@ -155,10 +173,7 @@ func (w *termWalk) children(parent, raw []byte) bool {
 		path := append(append(parent, '.'), unquoted(name)...)
 		// A top-level name that equals the path hides this value, but not the fields below it.
 		hidden := w.dotted[string(path)]
-		if !hidden && !w.value(path, value) {
-			return false
-		}
-		if !w.children(path, value) {
+		if !w.member(path, value, share, !hidden, true) {
 			return false
 		}
 	}

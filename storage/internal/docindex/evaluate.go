@@ -155,8 +155,32 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 			p.operands = append(p.operands, compiled)
 			p.scanned += compiled.scanned
 		}
+		return p
 	}
-	return p
+	bulky := s.bulkyTerms(c.Field)
+	if len(bulky) == 0 {
+		return p
+	}
+	// The leaf may also hold for a row that lacks terms of its field. The terms that mark such rows are opaque, so their
+	// lookup is undecided.
+	undecided := &predicate{Condition: &snippet.Condition{Op: snippet.OpLookup}, terms: bulky}
+	either := &snippet.Condition{Op: snippet.OpOr}
+	return &predicate{Condition: either, operands: []*predicate{p, undecided}, scanned: p.scanned}
+}
+
+// bulkyTerms returns, in ascending order, the terms of the rows that have a bulky value at a field or above it.
+func (s *Snapshot) bulkyTerms(field string) (terms []uint32) {
+	f, ok := s.field(snippet.BulkyField)
+	if !ok {
+		return nil
+	}
+	for _, value := range snippet.BulkyTerms(field) {
+		if t, ok := s.find(f.id, value); ok {
+			terms = append(terms, t)
+		}
+	}
+	slices.Sort(terms)
+	return terms
 }
 
 // accepts says whether a leaf accepts one of its terms.

@@ -22,6 +22,9 @@ const (
 	idleAfter = time.Minute
 	// retryAfter is the least time that a collection stays without an index after a load has failed.
 	retryAfter = 5 * time.Minute
+	// reportLossFor is how long after its last query a collection counts as one that lacks its index. Only a query tries
+	// to load the index again, so without queries nobody knows whether it would fit by now.
+	reportLossFor = time.Hour
 	// maxIndexBytes keeps the rows, terms and entries of one index countable in 32 bits.
 	maxIndexBytes = 16 << 30
 	// leastGarbage is the memory of dead rows below which an index isn't worth loading again.
@@ -58,6 +61,8 @@ type collection struct {
 	retry time.Time
 	// shortfall is set if the last load ran out of memory.
 	shortfall shortfall
+	// lost is set from when the index doesn't fit into memory until a load succeeds.
+	lost bool
 }
 
 // New returns the indexes of a database. There are none until Snapshot is called.
@@ -198,7 +203,8 @@ func (w *Indexes) measure(c *collection) {
 	w.used += bytes - c.bytes
 	c.bytes = bytes
 	c.garbage = c.current.garbage
-	if bytes > w.indexLimit() {
+	c.lost = bytes > w.indexLimit()
+	if c.lost {
 		w.evict(c)
 	}
 }
@@ -240,6 +246,19 @@ func (w *Indexes) makeRoom(spareAfter time.Time) bool {
 		w.evict(oldest)
 	}
 	return true
+}
+
+// Lost returns the collections that are being filtered without an index, because it doesn't fit into memory.
+func (w *Indexes) Lost() (colls []uint32) {
+	now := w.o.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for coll, c := range w.collections {
+		if c.lost && c.current == nil && now.Sub(c.queried) < reportLossFor {
+			colls = append(colls, coll)
+		}
+	}
+	return colls
 }
 
 // Stats are the statistics of the indexes.

@@ -260,8 +260,12 @@ func TestTheLargestMetadata(t *testing.T) {
 		db.loaded(1)
 		db.commit(func() { db.put(1, snippet.Document{ID: "large", Metadata: test.metadata}, 0, 1) })
 		for filter, want := range map[string]int{test.matches: 1, test.fails: 0} {
-			m, err := db.loaded(1).Select(t.Context(), &snippet.Selector{Filter: parseFilter(t, filter)})
+			selector := &snippet.Selector{Filter: parseFilter(t, filter)}
+			m, err := db.loaded(1).Select(t.Context(), selector)
 			must(t, err)
+			must(t, m.Decide(func(id string) (bool, error) {
+				return selector.Matches(t.Context(), new(db.state.documents[id].Document))
+			}))
 			if m.Len() != want {
 				t.Errorf("%s matches %d documents, want %d", filter, m.Len(), want)
 			}
@@ -299,6 +303,29 @@ func TestACommitDoesNotGrowAnIndexFarAboveItsLimit(t *testing.T) {
 	if n := documents(t, before); n != 5 {
 		t.Errorf("an earlier view has %d documents, want 5", n)
 	}
+}
+
+func TestAnIndexCountsAsLostUntilItIsLoadedAgain(t *testing.T) {
+	db := newDatabase(t, 1<<20)
+	check := func(when string, want int) {
+		t.Helper()
+		if lost := db.Lost(); len(lost) != want {
+			t.Errorf("%s: the lost indexes are %v", when, lost)
+		}
+	}
+	fill(db, 1, 5)
+	db.loaded(1)
+	check("at first", 0)
+	db.commit(func() { putDense(db, 50) })
+	check("after a commit that doesn't fit", 1)
+	db.elapsed.Add(int64(reportLossFor))
+	check("without queries", 0)
+	db.SetLimit(math.MaxInt64)
+	db.loaded(1)
+	check("with more memory", 0)
+	db.SetLimit(1 << 20)
+	db.loaded(1)
+	check("after a load that doesn't fit", 1)
 }
 
 func TestCommitsDuringALoadStayWithinTheLimit(t *testing.T) {

@@ -102,6 +102,7 @@ func (w *Indexes) run(l *load) {
 	w.used -= l.bytes
 	l.of.load = nil
 	if errors.Is(err, errNoRoom) {
+		l.of.lost = true
 		l.of.shortfall = shortfall{indexBytes: l.bytes, excessWeight: l.weight / shrinkShare}
 	}
 	switch {

@@ -244,8 +244,9 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 	s := m.s
 	name, indexed := snippet.TermField(field)
 	f, exists := s.field(name)
-	// A field whose path is too long for terms may be in documents although the index doesn't know it.
-	inNoDocument := indexed && !exists
+	bulky := s.bulkyTerms(name)
+	// A field may be in documents although the index doesn't know it, if its path is too long or in a bulky value.
+	inNoDocument := indexed && !exists && len(bulky) == 0
 	if field == "" || inNoDocument {
 		return &snippet.Count{Documents: m.Len()}, nil, nil
 	}
@@ -261,6 +262,7 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 		known := indexed
 		ofRow = ofRow[:0]
 		for _, t := range s.termsOf(rows[i])[1:] {
+			known = known && !slices.Contains(bulky, t)
 			if !known || s.terms[t].field != f.id {
 				continue
 			}

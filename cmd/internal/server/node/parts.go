@@ -245,7 +245,13 @@ func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err
 	for name, option := range stats.Options {
 		status.Options[name] = wire.OptionValue{Value: option.Value, Source: option.Source}
 	}
-	return status, stats.DataBytes(), nil
+	view, err := s.store.View()
+	if err != nil {
+		return status, stats.DataBytes(), err
+	}
+	defer view.Close()
+	status.WithoutFilterIndex, err = view.WithoutFilterIndex()
+	return status, stats.DataBytes(), err
 }
 
 // stateHash returns the checksum of the current state, and those recorded at the
