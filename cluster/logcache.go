@@ -53,7 +53,9 @@ func (c *logCache) StoreLogs(entries []*raft.Log) error {
 		if n := len(c.entries); n > 0 && c.entries[n-1].Index+1 != entry.Index {
 			c.evict(n)
 		}
-		c.entries = append(c.entries, entry)
+		// Keep a copy. A leader's entry is a field of Raft's future, which also has the entry's results, and those of a
+		// short command may be megabytes.
+		c.entries = append(c.entries, new(*entry))
 		c.bytes += len(entry.Data)
 		for len(c.entries) > logCacheEntries || c.bytes > logCacheBytes {
 			c.evict(1)

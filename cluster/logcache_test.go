@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"math/rand/v2"
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/hashicorp/raft"
 )
@@ -42,3 +44,23 @@ func TestTheLogCacheEqualsItsLogAndIsBoundedInBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogCacheDoesNotKeepAnEntrysResults(t *testing.T) {
+	cache := &logCache{LogStore: discardingLog{}}
+	future := &struct { // as in hashicorp/raft
+		log      raft.Log
+		response *[1 << 20]byte
+	}{raft.Log{Index: 1}, new([1 << 20]byte)}
+	response := weak.Make(future.response)
+	if err := cache.StoreLog(&future.log); err != nil {
+		t.Fatal(err)
+	}
+	runtime.GC()
+	if response.Value() != nil || cache.find(1) == nil {
+		t.Error("the cache keeps the response alive, or lacks the entry")
+	}
+}
+
+type discardingLog struct{ raft.LogStore }
+
+func (discardingLog) StoreLogs([]*raft.Log) error { return nil }
