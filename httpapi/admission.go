@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -12,7 +11,7 @@ import (
 // Admission decides whether the node takes a request now, before its body is
 // read. A request passes these methods in this order:
 //
-//	queuedFor        whose share of each queue the request uses
+//	queuedFor        whose share of each queue the request uses (request_queue.go)
 //	AdmitReserved    the last connections are reserved for operators, and owners with few open (transport.Server)
 //	enter            a permit of the request's class (transport.Gate)
 //	admitWrite       at the leader: an early run of the checks for proposing a write (Guard, package cluster)
@@ -46,14 +45,6 @@ func (x *exchange) checkConnection() error {
 		x.g.Writer.Header().Set("Connection", "close")
 	}
 	return nil
-}
-
-// queuedFor returns the owner whose share of the node's queues the request uses: the token's owner, or else the one
-// that the path or the query names, or else the token. So an owner gains nothing by having several tokens, and the
-// users of an application that has one token for all of them don't starve each other.
-func (x *exchange) queuedFor() fair.Owner {
-	owner := x.namedOwner()
-	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
 }
 
 // enter waits for a permit of the request's class, and returns the function that

@@ -93,6 +93,8 @@ type importRun struct {
 	body   *transport.StreamReader
 	// response is used only by the writer.
 	response *importResponseWriter
+	// queuedFor is the owner in whose queue the lines wait. The first line sets it before it is linked.
+	queuedFor fair.Owner
 	// sample has some of the applied texts that came with vectors.
 	sample write.Sample
 }
@@ -252,9 +254,11 @@ func (im *importRun) start(ctx, waits context.Context, number int, text []byte, 
 		line.wrong = im.safely(func() error { return im.build(waits, line, text) })
 		if ahead != nil {
 			<-ahead.linked
+		} else {
+			im.queuedFor = im.x.queueOfImport(line)
 		}
 		im.linkToPrevious(line)
-		im.serve(ctx, waits, line)
+		im.serve(fair.WithOwner(ctx, im.queuedFor), waits, line)
 	})
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -23,6 +24,13 @@ type operationsNode struct{ Backend }
 func (n operationsNode) View(ctx context.Context, c contract.Consistency) (query.View, error) {
 	v, _, err := n.Backend.View(ctx, c)
 	return v, err
+}
+
+// ProposeFor queues a command for its owner, here and at the leader.
+func (n operationsNode) ProposeFor(ctx context.Context, w contract.Write, c *command.Command) (*command.Result, error) {
+	owner := queueOfCommand(ctx, c)
+	w.Owner = string(owner)
+	return n.Backend.ProposeFor(fair.WithOwner(ctx, owner), w, c)
 }
 
 // writeMetrics implements write.Metrics.

@@ -10,7 +10,6 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -93,7 +92,7 @@ func (x *exchange) serve() (*reply, error) {
 		}
 		defer leave()
 	}
-	ctx := x.openAccount(fair.WithOwner(x.beginActivity(x.ctx()), owner), owner)
+	ctx := x.openAccount(x.withQueue(x.beginActivity(x.ctx()), owner), owner)
 	bounded := x.route.Kind != byStream && !x.route.Endless
 	if bounded {
 		var cancel context.CancelFunc

@@ -1,6 +1,7 @@
 package write
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -81,3 +82,15 @@ func setKeys(c *command.Command, perOwner bool) {
 
 // OwnerOf converts the owner of a command or a result; nil is the zero owner.
 func OwnerOf(o *command.Owner) snippet.Owner { return snippet.Owner{Type: o.GetType(), ID: o.GetId()} }
+
+// OnlyOwner returns the owner that a command names. It is zero if the command names none, or several.
+func OnlyOwner(c *command.Command) (only snippet.Owner) {
+	for _, m := range mutationsOf(c) {
+		named := cmp.Or(OwnerOf(m.GetDeleteOwner().GetOwner()), m.NamedOwner(OwnerOf(c.GetScope())))
+		only = cmp.Or(only, named)
+		if !named.IsZero() && named != only {
+			return snippet.Owner{}
+		}
+	}
+	return only
+}

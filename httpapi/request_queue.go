@@ -1,0 +1,58 @@
+package httpapi
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
+)
+
+// This file decides whose share of the node's queues a request uses. Permits and memory are granted before the body is
+// read, so they go by what the token and the URL say. The queues of writes come later, and go by the body too.
+
+// queuedFor returns the owner whose share of the node's queues the request uses: the token's owner, or else the one
+// that the path or the query names, or else the token. So an owner gains nothing by having several tokens, and the
+// users of an application that has one token for all of them don't starve each other.
+func (x *exchange) queuedFor() fair.Owner {
+	owner := x.namedOwner()
+	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
+}
+
+type queuedByBodyKey struct{}
+
+// withQueue returns a context whose work is queued for owner, which is the result of queuedFor. If neither the token
+// nor the URL of a write names an owner, the context lets its commands name one. That doesn't apply to imports and
+// uploads, or a file with a thousand owners would get a thousand shares.
+func (x *exchange) withQueue(ctx context.Context, owner fair.Owner) context.Context {
+	ctx = fair.WithOwner(ctx, owner)
+	if x.route.Class == classWrite && x.namedOwner().IsZero() {
+		return context.WithValue(ctx, queuedByBodyKey{}, true)
+	}
+	return ctx
+}
+
+// queueOfCommand returns the owner in whose queue a command of a request waits.
+func queueOfCommand(ctx context.Context, c *command.Command) fair.Owner {
+	if ctx.Value(queuedByBodyKey{}) == nil {
+		return fair.OwnerOf(ctx)
+	}
+	owner := write.OnlyOwner(c)
+	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.OwnerOf(ctx))
+}
+
+// queueOfImport returns the owner in whose queue all lines of an import wait. The imports of an application are told
+// apart by the owner of their first line. They never share a queue with its other writes or with the node's own
+// commands, which would wait behind a whole window of lines.
+func (x *exchange) queueOfImport(first *importLine) fair.Owner {
+	queue := x.queuedFor()
+	if !x.namedOwner().IsZero() {
+		return queue
+	}
+	queue += " import "
+	if owner := first.in.Owner; first.wrong == nil && owner != nil {
+		queue += fair.DocumentOwner(owner.Type, owner.ID)
+	}
+	return queue
+}
