@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -153,6 +154,9 @@ func (f *forwarder) awaitLeader(ctx context.Context, tried *attempts) bool {
 func (f *forwarder) proposeLocally(
 	ctx context.Context, w contract.Write, c *command.Command, encoded []byte,
 ) (*command.Result, error) {
+	if deadline, _ := ctx.Deadline(); isSmall(w, int64(len(encoded))) {
+		f.proposals.awaitStorage(ctx, time.Until(deadline))
+	}
 	pr, err := f.proposals.prepareFor(fair.OwnerOf(ctx), w, c, encoded)
 	if pr == nil { // refused, or only an admission check
 		return nil, err
@@ -226,6 +230,12 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 		sender += " alone"
 	}
 	now := time.Now()
+	small := func(r outbox.Received) bool { return isSmall(r.Write, int64(len(r.Encoded))) }
+	if slices.ContainsFunc(list, small) {
+		// The commands get one response, so they wait together. A stopped storage would take none of them anyway.
+		mostUrgent := slices.MinFunc(list, func(a, b outbox.Received) int { return cmp.Compare(a.Left, b.Left) })
+		f.proposals.awaitStorage(ctx, mostUrgent.Left)
+	}
 	var longestWait time.Duration
 	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
 	var queue []*proposal

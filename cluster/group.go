@@ -137,6 +137,7 @@ func (g *Group) build() {
 	g.gate = admission.NewGate(host.Admission, admission.GroupOptions{
 		ApplyGap:   g.applyGap,
 		Pressure:   g.parts.Pressure,
+		Stopped:    g.parts.Stopped,
 		Unflushed:  g.parts.Unflushed,
 		Registerer: registerer,
 	})
@@ -309,6 +310,9 @@ func (g *Group) AdmitWrite(w contract.Write, bytes int64, deletes bool) error {
 		if err := g.parts.Admit(w, false); err != nil {
 			return err
 		}
+	}
+	if isSmall(w, bytes) {
+		return g.gate.CheckSmall(fair.Owner(w.Owner), bytes, deletes)
 	}
 	return g.gate.CheckFor(fair.Owner(w.Owner), bytes, deletes)
 }

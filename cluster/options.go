@@ -152,6 +152,8 @@ type Parts struct {
 
 	// Pressure says how close the storage is to slowing writes down, which it does at 1.
 	Pressure func() (pressure float64, detail string)
+	// Stopped says whether the storage takes no writes at all for now.
+	Stopped func() bool
 	// LogDiskFree returns the free and total bytes of the log's disk. It is nil if the log is on the data disk.
 	LogDiskFree func() (free, total uint64, err error)
 	// Unflushed returns how many bytes the state machine must still write to disk.

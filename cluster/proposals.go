@@ -52,6 +52,10 @@ type proposal struct {
 	deadline time.Time
 	// divisible is contract.Write.Divisible, and shared is outbox.Received.Shared.
 	divisible, shared bool
+	// onAllowance says that it has passed the storage's pressure as a small write of client: see proposals_small.go.
+	onAllowance bool
+	client      fair.Owner
+	storedBytes int64 // command.Cost.Stored, once that is known
 	// reserved says that the proposal holds proposals.reservation.
 	reserved bool
 
@@ -173,12 +177,18 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	if bypassesAdmission(c) {
 		return pr, nil
 	}
-	if err := p.gate.AcquireFor(o, int64(len(encoded)), allowedWhenLow(c)); err != nil {
-		return nil, err
-	}
 	pr.owner = o
+	pr.client = fair.Owner(w.Owner)
 	pr.size = int64(len(encoded))
 	pr.divisible = w.Divisible
+	if isSmall(w, pr.size) {
+		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.size, allowedWhenLow(c))
+	} else {
+		err = p.gate.AcquireFor(o, pr.size, allowedWhenLow(c))
+	}
+	if err != nil {
+		return nil, err
+	}
 	return pr, nil
 }
 
@@ -415,7 +425,7 @@ func (p *proposals) work(ctx context.Context) {
 		if batch == nil {
 			return
 		}
-		batch = p.charge(ctx, batch)
+		batch = p.spendAllowance(p.charge(ctx, batch))
 		if len(batch) == 0 {
 			continue // everything that waited was abandoned or refused
 		}

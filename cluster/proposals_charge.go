@@ -140,6 +140,7 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 		p.log.Warn("proposing a command without knowing its cost", "error", err)
 		return verdict{instruction: joinEntry}
 	}
+	pr.storedBytes = cost.Stored
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
 	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
 	outweighsItsSize := cost.Work > sharedWork+sharedWorkPerByte*time.Duration(len(pr.encoded))
@@ -236,6 +237,8 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*pr
 	pr.owner = first.owner
 	pr.deadline = first.deadline
 	pr.divisible = first.divisible
+	pr.onAllowance = first.onAllowance
+	pr.client = first.client
 	pr.reserved = true
 	return pr, p.enqueue(pr)
 }

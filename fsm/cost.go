@@ -30,6 +30,9 @@ const (
 	sentResultCopies = 2
 )
 
+// storedRowBytes is about what a written or deleted row takes in the storage besides counts.valueBytes.
+const storedRowBytes = 32
+
 // replayCopies is how often a replay has a stored result in memory: as read, copied and decoded.
 const replayCopies = 3
 
@@ -186,8 +189,10 @@ func (e *estimate) command(c *command.Command) {
 func (e *estimate) cost(keyed bool) command.Cost {
 	indexBytes := e.indexBytes + e.reindexedBytes()
 	committing := e.copiedAndHeldBytes() + storage.RowBytes*e.rows
+	stored := e.valueBytes + storedRowBytes*e.rows + indexBytes
 	if keyed {
 		committing += storedResultCopies * e.resultBytes
+		stored += e.resultBytes
 	}
 	committing += indexBytes
 	// After the commit, the values are left in the memtable and as tokens, while the index is flushed.
@@ -196,6 +201,7 @@ func (e *estimate) cost(keyed bool) command.Cost {
 	return command.Cost{
 		Memory:    int64(max(committing, responding)),
 		Work:      e.time(),
+		Stored:    int64(stored),
 		Mandatory: e.mandatory,
 	}
 }

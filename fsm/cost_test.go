@@ -559,6 +559,19 @@ func TestCostEndsWhereTheStateMachineRefuses(t *testing.T) {
 	}
 }
 
+func TestAShortAppendStoresItsDocumentsMetadata(t *testing.T) {
+	m := newCostMachine(t, 2)
+	m.must(putDoc("d", text("Hello.")))
+	turn := mutation(appendSnips("d", text("Hello again.")))
+	if stored := m.cost(turn).Stored; stored <= 0 || stored > 2<<10 {
+		t.Errorf("a turn stores %d bytes", stored)
+	}
+	m.must(patchDoc("d", "", `{"v":"`+strings.Repeat("x", mib/2)+`"}`))
+	if stored := m.cost(turn).Stored; stored < mib/2 || stored > mib {
+		t.Errorf("a turn beside half a megabyte of metadata stores %d bytes", stored)
+	}
+}
+
 func TestARetryCostsOnlyItsStoredResult(t *testing.T) {
 	m := newCostMachine(t, 2)
 	m.must(putDoc("d", prose(mib)))

@@ -30,6 +30,8 @@ type DB struct {
 	limits limits
 	// postponedCompactions returns how many compactions of this database RocksDB has put off for lack of disk space.
 	postponedCompactions func() uint64
+	// memtableBytes is the size at which each family's memtable is full. It changes with the memory budget.
+	memtableBytes [familyCount]atomic.Int64
 	// effective are the options that apply now.
 	effective atomic.Pointer[map[string]OptionValue]
 	n         *native
@@ -105,6 +107,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		return max(s.Stats().Counters.postponedCompactions, postponedBefore) - postponedBefore
 	}
 	db.effective.Store(new(o.Effective()))
+	db.noteMemtableSizes(r)
 	if err := db.load(); err != nil {
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)

@@ -387,8 +387,24 @@ func TestPressureIsThatOfTheClosestLimit(t *testing.T) {
 	}{{FamilyStats{}, 0}, {FamilyStats{L0Files: 4}, 1}, {FamilyStats{L0Files: 2}, 0.5}, {FamilyStats{ImmutableMemtables: 3}, 1},
 		{FamilyStats{L0Files: 3}, 0.5}, // too few for a compaction
 		{FamilyStats{PendingBytes: 8 << 30}, 1}} {
-		if got := l.pressure(cfDocs, c.f); got != c.want {
+		if got := l.pressure(cfDocs, c.f, 0); got != c.want {
 			t.Errorf("pressure of %+v is %v, want %v", c.f, got, c.want)
 		}
+	}
+}
+
+func TestPressureReachesOneBeforeTheLastMemtableIsFull(t *testing.T) {
+	o := small()
+	o.Overrides = map[string]string{"write_buffer_size": "2MiB"}
+	db := openDB(t, t.TempDir(), o)
+	pressure := func(immutable uint64) float64 {
+		return db.limits.pressure(cfDocs, FamilyStats{ImmutableMemtables: immutable}, db.memtableFill(cfDocs))
+	}
+	if got := pressure(2); got > 0.7 {
+		t.Errorf("with an empty last memtable, the pressure is %v", got)
+	}
+	putPadded(t, db, "c", 1, 600<<10)
+	if last, earlier := pressure(2), pressure(1); last != 1 || earlier > harmlessPressure {
+		t.Errorf("with 600 KiB in the last memtable, the pressure is %v, and in the one before %v", last, earlier)
 	}
 }

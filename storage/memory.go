@@ -109,6 +109,13 @@ func (db *DB) resizeMemtables(o Options) {
 			db.log.Warn("can't resize the memtables", "component", "storage", "family", familyName(cf), "err", err)
 		}
 	}
+	db.noteMemtableSizes(r)
+}
+
+func (db *DB) noteMemtableSizes(r *resolved) {
+	for cf := range familyCount {
+		db.memtableBytes[cf].Store(int64(r.value("write_buffer_size", cf).num))
+	}
 }
 
 // scaled returns share*limit, but at least floor. A limit that is already below floor is returned unchanged.

@@ -147,7 +147,7 @@ func (db *DB) rocksDBStats() (Stats, error) {
 		s.LiveSSTBytes += f.LiveSSTBytes
 		s.BlobBytes += f.BlobBytes
 		s.BlobGarbageBytes += db.familyProperty(cf, "live-blob-file-garbage-size")
-		s.Pressure = max(s.Pressure, db.limits.pressure(cf, f))
+		s.Pressure = max(s.Pressure, db.limits.pressure(cf, f, db.memtableFill(cf)))
 	}
 	switch {
 	case s.WriteStopped:
@@ -162,8 +162,9 @@ func (db *DB) rocksDBStats() (Stats, error) {
 const harmlessPressure = 0.5
 
 // pressure returns how close a column family is to a limit at which RocksDB slows
-// writes: level-0 files, pending compaction or memtables, whichever is closest.
-func (l *limits) pressure(cf int, f FamilyStats) float64 {
+// writes: level-0 files, pending compaction or memtables, whichever is closest. fill is how full
+// its active memtable is.
+func (l *limits) pressure(cf int, f FamilyStats, fill float64) float64 {
 	level0 := float64(f.L0Files) / l.l0Slowdown[cf]
 	if float64(f.L0Files) < l.l0Compaction[cf] {
 		// There are too few level-0 files to trigger a compaction. Only further writes can change that, so these files
@@ -171,9 +172,22 @@ func (l *limits) pressure(cf int, f FamilyStats) float64 {
 		level0 = min(level0, harmlessPressure)
 	}
 	p := max(level0, float64(f.PendingBytes)/l.pendingSoft[cf])
-	// RocksDB slows writes when all memtables but one are full (if there may be more than
-	// three), and stops them when all are.
-	return max(p, float64(f.ImmutableMemtables)/l.maxMemtables[cf])
+	// RocksDB stops writes when all memtables are full, and slows them before only if there may be more than three. On a
+	// slow disk a stop takes many seconds, so the last memtable counts as full early. Its rest is left for the writes
+	// that are in flight, and for the small ones that pass under pressure.
+	full := float64(f.ImmutableMemtables)
+	if full == l.maxMemtables[cf]-1 {
+		full += min(fill/lastMemtableShare, 1)
+	}
+	return max(p, full/l.maxMemtables[cf])
+}
+
+// lastMemtableShare is how full a column family's last memtable is when the pressure reaches 1.
+const lastMemtableShare = 0.25
+
+// memtableFill returns the size of a column family's active memtable, as a fraction of a full one.
+func (db *DB) memtableFill(cf int) float64 {
+	return float64(db.familyProperty(cf, "cur-size-active-mem-table")) / float64(db.memtableBytes[cf].Load())
 }
 
 func (db *DB) familyStats(cf int) FamilyStats {

@@ -70,6 +70,8 @@ type GroupOptions struct {
 	ApplyGap func() uint64
 	// Pressure is how close the storage is to slowing writes down: at 1 it does. nil: never.
 	Pressure func() (pressure float64, detail string)
+	// Stopped says whether the storage takes no writes at all. It is asked only at a pressure of 1 or more. nil: never.
+	Stopped func() bool
 	// Unflushed is how many bytes the group has in memory and must still write to the disk. nil: none.
 	Unflushed func() uint64
 	// Registerer is for the metrics that have the label group; nil registers nothing.
@@ -106,6 +108,9 @@ type Gate struct {
 	pressure       float64
 	pressureDetail string
 	diskRefusedAt  time.Time // when a write was last refused because of this node's disk
+	allowance      allowance
+	stopped        bool // the storage takes no writes, since stoppedAt
+	stoppedAt      time.Time
 	// What the leader knows about the voters' disks.
 	noQuorum    bool // fewer than a quorum take entries
 	otherLeader bool // another voter has space and can lead
@@ -152,15 +157,20 @@ func (g *Gate) AcquireFor(o fair.Owner, size int64, deletes bool) error {
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	own := g.owners[o]
-	if err := g.check(own, size, deletes, gap, g.random()); err != nil {
+	if err := g.refuse(g.objection(g.owners[o], size, deletes, gap, g.random())); err != nil {
 		return err
 	}
+	g.take(o, size)
+	return nil
+}
+
+// take counts a write as in flight. The caller holds mu.
+func (g *Gate) take(o fair.Owner, size int64) {
+	own := g.owners[o]
 	g.commands++
 	g.bytes += size
 	g.owners[o] = load{own.commands + 1, own.bytes + size}
 	g.disk.taken += size
-	return nil
 }
 
 // ReleaseFor gives back what AcquireFor took.
@@ -185,31 +195,37 @@ func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := g.check(g.owners[o], size, deletes, gap, 1); err != nil {
-		return err
-	}
-	return nil
+	return g.refuse(g.objection(g.owners[o], size, deletes, gap, 1))
 }
 
-// check returns the first reason to refuse a write of an owner who has own in flight. A reason that refuses only a
-// share of the writes refuses this one if random, a number in [0, 1], is below that share.
-func (g *Gate) check(own load, size int64, deletes bool, gap uint64, random float64) *contract.OverloadError {
+// objection returns the first reason to refuse a write of an owner who has own in flight, or "". A reason that refuses
+// only a share of the writes refuses this one if random, a number in [0, 1], is below that share.
+func (g *Gate) objection(
+	own load, size int64, deletes bool, gap uint64, random float64,
+) (_ contract.OverloadReason, detail string) {
 	for _, reason := range Reasons {
 		share, detail := g.refuses(reason, own, size, deletes, gap)
 		if share > 0 && share < 1 && g.bytes > 0 {
 			// As in flow random early drop, an owner who has less in flight than the average is refused less often.
 			share *= min(1, float64(own.bytes+size)*float64(len(g.owners))/float64(g.bytes))
 		}
-		if share < 1 && random >= share {
-			continue
+		if share >= 1 || random < share {
+			return reason, detail
 		}
-		if reason == contract.DiskLow && !g.noQuorum {
-			g.diskRefusedAt = time.Now()
-		}
-		g.refusals.WithLabelValues(string(reason)).Inc()
-		return &contract.OverloadError{Reason: reason, RetryAfter: g.retryAfter(reason), Detail: detail}
 	}
-	return nil
+	return "", ""
+}
+
+// refuse counts a refusal, and returns its error. Without a reason it returns nil.
+func (g *Gate) refuse(reason contract.OverloadReason, detail string) error {
+	if reason == "" {
+		return nil
+	}
+	if reason == contract.DiskLow && !g.noQuorum {
+		g.diskRefusedAt = time.Now()
+	}
+	g.refusals.WithLabelValues(string(reason)).Inc()
+	return &contract.OverloadError{Reason: reason, RetryAfter: g.retryAfter(reason), Detail: detail}
 }
 
 // refuses returns which share of writes like this one the reason refuses now, and why.

@@ -19,6 +19,7 @@ func must(tb testing.TB, err error) {
 // gateInputs holds the measurements that a test feeds to a gate.
 type gateInputs struct {
 	pressure    float64
+	stopped     bool
 	low         bool
 	free, total uint64
 	pending     uint64
@@ -34,6 +35,7 @@ func newTestGate(o Options) (*Gate, *gateInputs) {
 	o.DiskFree = func() (uint64, uint64, error) { return s.free, s.total, nil }
 	g := NewGate(o, GroupOptions{
 		Pressure:  func() (float64, string) { return s.pressure, "L0 has many files" },
+		Stopped:   func() bool { return s.stopped },
 		Unflushed: func() uint64 { return s.pending },
 		ApplyGap:  func() uint64 { return s.gap },
 	})

@@ -117,12 +117,15 @@ func (g *Gate) poll(now time.Time) {
 	if g.group.Pressure != nil {
 		pressure, pressureDetail = g.group.Pressure()
 	}
+	stopped := pressure >= 1 && g.group.Stopped != nil && g.group.Stopped()
 	g.pollDisk(0)
 	g.pollMemory()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pressure = pressure
 	g.pressureDetail = pressureDetail
+	g.noteStop(stopped, now)
+	g.allowance.renew(now)
 	// The rate of finished writes is an exponential moving average over about drainWindow.
 	if elapsed := now.Sub(g.polledAt); elapsed > 0 {
 		keep := max(0, 1-elapsed.Seconds()/drainWindow.Seconds())

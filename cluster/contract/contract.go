@@ -75,8 +75,9 @@ type Write struct {
 	// Token is the id of the client's token, or "". It is unverified unless Authenticated is set.
 	Token string `json:"token,omitempty"`
 	// Authenticated is false if the node that got the write needs no tokens.
-	Authenticated bool   `json:"authenticated,omitempty"`
-	Collection    string `json:"collection,omitempty"`
+	Authenticated bool `json:"authenticated,omitempty"`
+	// Collection is the one that the client writes to. It is "" for the node's own work.
+	Collection string `json:"collection,omitempty"`
 	// Operations is how many writes the rate limits count. It is 0 for an operator's writes, which have no limit.
 	Operations int `json:"operations,omitempty"`
 	// Line is true for a line of an import. Imports can wait, so they leave part of the burst to other writes.
@@ -84,8 +85,8 @@ type Write struct {
 	// Divisible is true if the sender divides the write after a CostError. The leader then refuses it as soon as it
 	// would hold up other writes, and not only if memory can't hold it.
 	Divisible bool `json:"divisible,omitempty"`
-	// Owner is the fair.Owner of the request, for the calls that take no context. It is not forwarded.
-	Owner string `json:"-"`
+	// Owner is the fair.Owner of the write. The leader charges a small write to this owner's allowance.
+	Owner string `json:"owner,omitempty"`
 }
 
 // Use is how many writes one shard's leader has charged to the rate limit of a collection or token.

@@ -76,6 +76,23 @@ type txn struct {
 	id           string
 	commitShard  string   // the commit-record shard
 	participants []string // the other shards, each with a prepared part
+	// origin goes with the commands for the participants. It is zero once the coordinator is gone.
+	origin contract.Write
+}
+
+// participantOrigin returns what the participants of a transaction learn of its client: enough to admit the parts of a
+// small write as small. It has no token and no operations, because the Commit is checked and charged.
+func participantOrigin(w contract.Write) contract.Write {
+	return contract.Write{Collection: w.Collection, Line: w.Line, Divisible: w.Divisible, Owner: w.Owner}
+}
+
+// propose sends a command of a transaction to a participant.
+func (tx *transactions) propose(
+	ctx context.Context, t *txn, shard string, c *command.Command,
+) (*command.Result, error) {
+	w := t.origin
+	w.Authenticated = true
+	return tx.client.proposeTo(ctx, shard, w, c)
 }
 
 // runTxn applies mutations in several shards atomically. Mutation i goes to shardOfOp[i], and belongs to the client's
@@ -133,7 +150,7 @@ func (tx *transactions) coordinate(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int, mayCommit func() bool, abandoned <-chan struct{},
 ) (*command.Result, error) {
-	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0]}
+	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0], origin: participantOrigin(w)}
 	tx.coordinating.Store(t.id, true) // before any shard hears of the transaction, or it could look like an orphan
 	commit := &command.Commit{
 		Id:          t.id,
@@ -150,7 +167,7 @@ func (tx *transactions) coordinate(
 			t.participants = append(t.participants, shardOfOp[i])
 		}
 	}
-	conflict, err := tx.prepare(ctx, w, c, t, commit, mutations, shardOfOp, abandoned)
+	conflict, err := tx.prepare(ctx, c, t, commit, mutations, shardOfOp, abandoned)
 	if isTooCostly(err) && c.GetIdempotency() != nil {
 		tx.completeTxn(ctx, t, 0)
 		return tx.replayOnly(ctx, w, c, t.commitShard, commit, err)
@@ -271,10 +288,9 @@ func isTooCostly(err error) bool {
 // while another participant fails to respond. The aborted shards are removed from t.participants, because a second
 // Finish would cost each of them another log entry.
 func (tx *transactions) prepare(
-	ctx context.Context, w contract.Write, c *command.Command, t *txn, commit *command.Commit,
+	ctx context.Context, c *command.Command, t *txn, commit *command.Commit,
 	mutations []*command.Mutation, shardOfOp []string, abandoned <-chan struct{},
 ) (conflict *command.Result, err error) {
-	w = contract.Write{Authenticated: true, Divisible: w.Divisible} // Commit checks the token and the rate limits
 	results := make([]*command.Result, len(t.participants))
 	errs := make([]error, len(results))
 	parts := make([][]int, len(results)) // for each participant, the indexes of its mutations
@@ -291,7 +307,7 @@ func (tx *transactions) prepare(
 			}
 		}
 		wait.Go(func() {
-			results[n], errs[n] = tx.client.proposeTo(ctx, shard, w, &command.Command{
+			results[n], errs[n] = tx.propose(ctx, t, shard, &command.Command{
 				// The key keeps a late duplicate from preparing the part again. It names the shard, because migration
 				// copies keys between shards. The prefix is stored, so it keeps its old name.
 				Idempotency: &command.Idempotency{Key: "joint/" + shard + "/" + t.id},
@@ -305,7 +321,7 @@ func (tx *transactions) prepare(
 			select {
 			case <-allResponded:
 			case <-abandoned:
-				if _, err := tx.finishPart(ctx, shard, t.id, 0); err == nil {
+				if _, err := tx.finishPart(ctx, t, shard, 0); err == nil {
 					aborted[n] = shard
 				}
 			}
@@ -360,8 +376,10 @@ func (tx *transactions) linkParticipants(ctx context.Context, t *txn, commit *co
 	for i, own := range commit.GetParts() {
 		forget := &command.Forget{Ids: []string{t.id}, After: slices.Delete(slices.Clone(commit.GetParts()), i, i+1)}
 		all.Go(func() error {
-			c := &command.Command{Op: &command.Command_Forget{Forget: forget}}
-			_, err := tx.client.proposeApplied(ctx, own.GetShard(), c)
+			r, err := tx.propose(ctx, t, own.GetShard(), &command.Command{Op: &command.Command_Forget{Forget: forget}})
+			if err == nil && !r.GetOutcome().Applied() {
+				return errors.New(r.GetDetail())
+			}
 			return err
 		})
 	}
@@ -403,7 +421,7 @@ func (tx *transactions) finishParts(
 			continue // a drained shard has no parts, and its nodes may be stopped
 		}
 		wait.Go(func() {
-			after[n].Index, errs[n] = tx.finishPart(ctx, shard, t.id, commitIndex)
+			after[n].Index, errs[n] = tx.finishPart(ctx, t, shard, commitIndex)
 		})
 	}
 	wait.Wait()
@@ -423,10 +441,10 @@ func (tx *transactions) forget(ctx context.Context, t *txn, after []*command.Pos
 
 // finishPart applies a participant's prepared part, or discards it if commitIndex is 0. It returns the log index of the
 // Finish, and is idempotent.
-func (tx *transactions) finishPart(ctx context.Context, shard, id string, commitIndex uint64) (uint64, error) {
-	r, err := tx.client.proposeTo(ctx, shard, contract.Write{Authenticated: true}, &command.Command{
+func (tx *transactions) finishPart(ctx context.Context, t *txn, shard string, commitIndex uint64) (uint64, error) {
+	r, err := tx.propose(ctx, t, shard, &command.Command{
 		Op: &command.Command_Finish{Finish: &command.Finish{
-			Id: id, Abort: commitIndex == 0, CommitRecordIndex: commitIndex,
+			Id: t.id, Abort: commitIndex == 0, CommitRecordIndex: commitIndex,
 		}},
 	})
 	return r.GetIndex(), err

@@ -146,7 +146,7 @@ func (tx *transactions) resolvePart(ctx context.Context, p PreparedPart) error {
 		return err
 	}
 	tx.log.Warn("resolving an orphaned cross-shard transaction", "id", p.ID, "committed", commitIndex > 0)
-	_, err = tx.finishPart(ctx, tx.o.Name, p.ID, commitIndex)
+	_, err = tx.finishPart(ctx, &txn{id: p.ID}, tx.o.Name, commitIndex)
 	return err
 }
 

@@ -15,6 +15,8 @@ type Cost struct {
 	Memory int64
 	// Work is about how long the command holds up other writes, on one core of a small cloud machine.
 	Work time.Duration
+	// Stored is about how many bytes the command writes to the storage.
+	Stored int64
 	// Mandatory is set if the command must not be refused for its cost: it is a retry whose result is stored, or it
 	// belongs to the background work of an embedder.
 	Mandatory bool

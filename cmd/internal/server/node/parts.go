@@ -87,6 +87,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		StateHash:    s.stateHash,
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
+		Stopped:      s.writesStopped,
 		Unflushed:    s.store.Unflushed,
 		StaleBytes:   s.staleBytes,
 		LogDiskFree:  s.dir.SeparateLogDisk(),
@@ -223,6 +224,12 @@ func (s *server) writePressure() (pressure float64, detail string) {
 	}
 	return stats.Pressure, fmt.Sprintf("stall %s, %d files in L0, %d bytes to compact, %d immutable memtables",
 		stats.Stall, stats.L0Files, stats.PendingBytes, stats.ImmutableMemtables)
+}
+
+// writesStopped reports whether RocksDB has stopped all writes.
+func (s *server) writesStopped() bool {
+	stats, err := s.store.Stats()
+	return err == nil && stats.WriteStopped
 }
 
 func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err error) {

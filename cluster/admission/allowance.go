@@ -1,0 +1,108 @@
+package admission
+
+import (
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
+)
+
+// Back pressure should fall on those who cause it. So the small writes that the storage's pressure would refuse pass
+// within an allowance, which counts the bytes that they store. A stopped storage has no allowance.
+
+const (
+	// allowanceBytes is what such writes may store in each allowanceWindow. That is a few hundred turns of a chat, and
+	// little even for a slow disk.
+	allowanceBytes  = 512 << 10
+	allowanceWindow = time.Second
+	// longestStop is how long after the storage has stopped small writes wait for it to resume. Most stops last for one
+	// flush. A longer one is a fault, in which clients are better off with a prompt refusal.
+	longestStop = 10 * time.Second
+)
+
+// allowance is a fixed-window rate limit that clients share by dynamic thresholds (Choudhury and Hahne): a client may
+// use only as much as remains free. So one client gets at most half, and n greedy ones leave a share for newcomers.
+type allowance struct {
+	began  time.Time
+	used   int64
+	usedBy map[fair.Owner]int64
+}
+
+// covers reports whether a client may store that many more bytes in this window.
+func (a *allowance) covers(client fair.Owner, bytes int64) bool {
+	return a.usedBy[client]+bytes <= allowanceBytes-(a.used+bytes)
+}
+
+func (a *allowance) spend(client fair.Owner, bytes int64) {
+	if a.usedBy == nil {
+		a.usedBy = map[fair.Owner]int64{}
+	}
+	a.used += bytes
+	a.usedBy[client] += bytes
+}
+
+// renew begins a new window if the current one is over.
+func (a *allowance) renew(now time.Time) {
+	if now.Sub(a.began) >= allowanceWindow {
+		*a = allowance{began: now}
+	}
+}
+
+// CheckSmall is CheckFor for a small write. It ignores the storage's pressure, because only the body says whose
+// allowance the write uses, and a small body is cheap to read.
+func (g *Gate) CheckSmall(o fair.Owner, size int64, deletes bool) error {
+	g.noteWrite()
+	gap := g.group.ApplyGap()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	reason, detail := g.objection(g.owners[o], size, deletes, gap, 1)
+	if reason == contract.StorageStalled {
+		return nil
+	}
+	return g.refuse(reason, detail)
+}
+
+// AcquireSmall is AcquireFor for a small write of a client, who differs from o if another node has forwarded the write.
+// If onAllowance is true, the write has passed the storage's pressure, and must not be proposed unless SpendAllowance
+// succeeds.
+func (g *Gate) AcquireSmall(o, client fair.Owner, size int64, deletes bool) (onAllowance bool, err error) {
+	g.noteWrite()
+	gap := g.group.ApplyGap()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	reason, detail := g.objection(g.owners[o], size, deletes, gap, g.random())
+	// The pressure is the last of the Reasons, so no other one objects.
+	onAllowance = reason == contract.StorageStalled && !g.stopped && g.allowance.covers(client, size)
+	if reason != "" && !onAllowance {
+		return false, g.refuse(reason, detail)
+	}
+	g.take(o, size)
+	return onAllowance, nil
+}
+
+// SpendAllowance charges the bytes that a write will store to its client, or returns *contract.OverloadError. It is a
+// step of its own because a short command may rewrite a large document, which only the command's cost reveals.
+func (g *Gate) SpendAllowance(client fair.Owner, bytes int64) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.allowance.covers(client, bytes) {
+		return g.refuse(contract.StorageStalled, g.pressureDetail)
+	}
+	g.allowance.spend(client, bytes)
+	return nil
+}
+
+// InShortStop reports whether the storage has stopped, and so recently that a small write should wait for it.
+func (g *Gate) InShortStop() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.stopped && time.Since(g.stoppedAt) < longestStop
+}
+
+// noteStop records whether the storage has stopped. The caller holds mu.
+func (g *Gate) noteStop(stopped bool, now time.Time) {
+	if stopped && !g.stopped {
+		g.stoppedAt = now
+	}
+	g.stopped = stopped
+}

@@ -1,0 +1,109 @@
+package admission
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
+)
+
+// newStalledGate returns a gate whose storage slows writes down.
+func newStalledGate() (*Gate, *gateInputs) {
+	g, s := newTestGate(defaults())
+	s.pressure = 1
+	g.poll(time.Now())
+	return g, s
+}
+
+// writeSmall takes a short command that stores so many bytes through the gate, as if another node had forwarded it.
+func writeSmall(g *Gate, client fair.Owner, stored int64) error {
+	const node, size = "node n2", 100
+	onAllowance, err := g.AcquireSmall(node, client, size, false)
+	if err != nil {
+		return err
+	}
+	defer g.ReleaseFor(node, size)
+	if !onAllowance {
+		return nil
+	}
+	return g.SpendAllowance(client, stored)
+}
+
+func TestFloodsOfSmallWritesLeaveOthersTheirAllowance(t *testing.T) {
+	for _, flooders := range []int{1, 20} {
+		g, _ := newStalledGate()
+		const each = 1 << 10
+		stored := 0
+		for i := range 10 * allowanceBytes / each {
+			err := writeSmall(g, fair.Owner(fmt.Sprint(i%flooders)), each)
+			if err == nil {
+				stored += each
+			} else if reasonOf(err) != contract.StorageStalled {
+				t.Fatal(err)
+			}
+		}
+		if stored < allowanceBytes/2 || stored > allowanceBytes*flooders/(flooders+1)+each {
+			t.Errorf("%d flooders have stored %d bytes of %d", flooders, stored, allowanceBytes)
+		}
+		must(t, writeSmall(g, "quiet", 8*each))
+
+		g.poll(g.allowance.began.Add(allowanceWindow - 1))
+		if writeSmall(g, "0", each) == nil {
+			t.Error("the allowance is renewed within its window")
+		}
+		g.poll(g.allowance.began.Add(allowanceWindow))
+		must(t, writeSmall(g, "0", each))
+	}
+}
+
+func TestTheAllowanceLiftsOnlyTheStoragesPressure(t *testing.T) {
+	g, s := newStalledGate()
+	must(t, g.CheckSmall("a", 100, false))
+	if got := reasonOf(g.AcquireFor("a", 100, false)); got != contract.StorageStalled {
+		t.Errorf("a write that isn't small: %q", got)
+	}
+	if got := reasonOf(writeSmall(g, "a", 1<<20)); got != contract.StorageStalled {
+		t.Errorf("a short write that stores a megabyte: %q", got)
+	}
+	s.low = true
+	g.poll(time.Now())
+	for _, err := range []error{g.CheckSmall("a", 100, false), writeSmall(g, "a", 100)} {
+		if reasonOf(err) != contract.MemoryLow {
+			t.Errorf("a small write while memory is low: %v", err)
+		}
+	}
+	s.low = false
+	s.pressure = 0
+	g.poll(time.Now())
+	must(t, writeSmall(g, "a", 1<<20))
+	if commands, bytes := g.InFlight(); commands != 0 || bytes != 0 {
+		t.Errorf("%d commands with %d bytes are still in flight", commands, bytes)
+	}
+}
+
+func TestSmallWritesWaitOnlyForAShortStop(t *testing.T) {
+	g, s := newStalledGate()
+	poll := func(stopped bool, at time.Time) {
+		s.stopped = stopped
+		g.poll(at)
+	}
+	if g.InShortStop() {
+		t.Error("a slowdown counts as a stop")
+	}
+	poll(true, time.Now().Add(-longestStop))
+	poll(true, time.Now())
+	if g.InShortStop() {
+		t.Error("a long stop counts as short")
+	}
+	if got := reasonOf(writeSmall(g, "a", 100)); got != contract.StorageStalled {
+		t.Errorf("a small write to a stopped storage: %q", got)
+	}
+	poll(false, time.Now())
+	must(t, writeSmall(g, "a", 100))
+	poll(true, time.Now())
+	if !g.InShortStop() {
+		t.Error("a new stop doesn't count as short")
+	}
+}
