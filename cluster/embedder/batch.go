@@ -178,8 +178,10 @@ func (t *term) propose(mutation *command.Mutation) (*command.Result, error) {
 			return r, nil
 		}
 		pause := retryPause
+		// A slow storage admits bulk work only for moments, and an import asks again at once. After the long pause that
+		// clients are told, the vectors that other owners wait for would miss most of these moments.
 		var overload *contract.OverloadError
-		if errors.As(err, &overload) {
+		if errors.As(err, &overload) && overload.Reason != contract.StorageStalled {
 			pause = max(pause, overload.RetryAfter)
 		}
 		if !contract.Pause(t.ctx, pause+rand.N(pause)) {
