@@ -473,8 +473,9 @@ bench-illness: $(if $(WITH),setup,build) ## what a killed, frozen, slow or far n
 bench-feed: setup ## what 1,000 waiting consumers of the change feed cost, and how soon a change reaches one
 	SNIPDB_COMPARE_FEED=1 $(COMPARE) -bench '^BenchmarkWaitingConsumers$$'
 
-bench-flood: setup ## one owner's latencies while another floods the node, with real models; or WITH=path/to/snipdb
-	SNIPDB_COMPARE_FLOOD='$(if $(WITH),$(abspath $(WITH)),snipdb)' $(COMPARE) -bench '^BenchmarkFlood$$'
+bench-flood: setup ## what other owners get beside one owner's load: LOAD=slow_disk FLOOD_TIME=30s; or WITH=path/to/snipdb
+	SNIPDB_COMPARE_FLOOD='$(if $(WITH),$(abspath $(WITH)),snipdb)' SNIPDB_COMPARE_FLOOD_TIME='$(or $(FLOOD_TIME),30s)' \
+		$(COMPARE) -bench '^BenchmarkFlood$$/$(LOAD)'
 
 bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2000
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \

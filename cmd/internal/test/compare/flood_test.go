@@ -33,9 +33,9 @@ const (
 	floodPause = 200 * time.Millisecond
 )
 
-// BenchmarkFlood is `make bench-flood`. One owner floods a node with uploads, searches and reranked searches. It
-// reports the failures and latencies of another owner in the same collection, beside those on the idle node.
-// SNIPDB_COMPARE_FLOOD is "snipdb" for this build, or the path of another.
+// BenchmarkFlood is `make bench-flood`. It prints what other owners get while one owner loads the cluster.
+// SNIPDB_COMPARE_FLOOD is "snipdb" for this build, or the path of another. SNIPDB_COMPARE_FLOOD_TIME is how long the
+// quiet users are measured beside each load.
 func BenchmarkFlood(b *testing.B) {
 	build := os.Getenv("SNIPDB_COMPARE_FLOOD")
 	if build == "" {
@@ -44,33 +44,54 @@ func BenchmarkFlood(b *testing.B) {
 	if build != "snipdb" {
 		b.Setenv("PROCTEST_SNIPDB", build)
 	}
+	d, err := time.ParseDuration(os.Getenv("SNIPDB_COMPARE_FLOOD_TIME"))
+	if err != nil {
+		b.Fatal(err)
+	}
+	tables := measureQuietUsers(b, d)
+	b.Run("models", func(b *testing.B) { tables += floodModels(b) })
+	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprint(out, tables)
+	_ = out.Flush()
+}
+
+// floodModels has one owner flood a node with uploads, searches and reranked searches. It returns a table of the
+// failures and latencies of another owner in the same collection, beside those on the idle node.
+func floodModels(b *testing.B) string {
 	args := []string{"--model", floodModel, "--reranker", floodReranker}
 	flooder, other := newFloodOwners(b, proctest.Start(b, proctest.Options{Nodes: 1, Args: args}).Leader())
-
-	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	defer func() { _ = out.Flush() }()
-	fmt.Fprintln(out, "\nnode\towner\tcall\tcalls\tfailed\tp50 ms\tp99 ms\tfirst failure")
+	measure := func(label string, loads []floodLoad, d time.Duration) string {
+		running, cancel := context.WithTimeout(b.Context(), d)
+		defer cancel()
+		var rows strings.Builder
+		for _, r := range runLoads(running, b, loads) {
+			fmt.Fprintf(&rows, "%s\t%s\t%d\t%d\t%.0f\t%.0f\t%.120s\n",
+				label, r.name, r.Count, r.Failed, r.P50, r.P99, r.firstFailure)
+		}
+		return rows.String()
+	}
 	probes := []floodLoad{
 		{"write with wait=embedded", 1, floodPause, other.write},
 		{"search", 1, floodPause, other.search},
 		{"reranked search", 1, floodPause, other.rerank},
 	}
-	fmt.Fprint(out, runLoads(b, "idle\tother", probes, quietTime))
+	table := "\nnode\towner\tcall\tcalls\tfailed\tp50 ms\tp99 ms\tfirst failure\n"
+	table += measure("idle\tother", probes, quietTime)
 
 	var flood sync.WaitGroup
 	var floodRows string
 	flood.Go(func() {
-		floodRows = runLoads(b, "flooded\tflooding", []floodLoad{
+		floodRows = measure("flooded\tflooding", []floodLoad{
 			{"upload", 4, 0, flooder.upload},
 			{"search", 16, 0, flooder.search},
 			{"reranked search", 32, 0, flooder.rerank},
 		}, rampTime+floodTime)
 	})
 	time.Sleep(rampTime)
-	fmt.Fprint(out, runLoads(b, "flooded\tother", probes, floodTime))
+	table += measure("flooded\tother", probes, floodTime)
 	flood.Wait()
-	fmt.Fprint(out, floodRows)
 	b.ReportMetric(0, "ns/op") // hides it
+	return table + floodRows
 }
 
 // floodLoad is some clients that each repeat a call, with a pause after each success.
@@ -81,10 +102,18 @@ type floodLoad struct {
 	call    func(ctx context.Context, client int) error
 }
 
-// runLoads runs loads at the same time, and returns a row of the table for each. Calls that are under way at the end
-// are waited for, and failed ones count in the latencies.
-func runLoads(b *testing.B, label string, loads []floodLoad, d time.Duration) string {
-	rows, end := make([]string, len(loads)), time.Now().Add(d)
+// loadResult is what the clients of a floodLoad have got.
+type loadResult struct {
+	name string
+	bench.Summary
+	firstFailure string
+}
+
+// runLoads runs loads at the same time until running ends. Calls that are under way then are waited for, and failed
+// ones count in the latencies.
+func runLoads(running context.Context, b *testing.B, loads []floodLoad) []loadResult {
+	results := make([]loadResult, len(loads))
+	start := time.Now()
 	var all sync.WaitGroup
 	for i, l := range loads {
 		all.Go(func() {
@@ -94,27 +123,28 @@ func runLoads(b *testing.B, label string, loads []floodLoad, d time.Duration) st
 			var clients sync.WaitGroup
 			for client := range l.clients {
 				clients.Go(func() {
-					for time.Now().Before(end) {
+					// The clients begin at different times, or their calls would always come together.
+					turn := client*len(loads) + i
+					contract.Pause(running, l.pause*time.Duration(turn)/time.Duration(l.clients*len(loads)))
+					for running.Err() == nil {
 						began, pause := time.Now(), l.pause
 						err := l.call(b.Context(), client)
 						recorder.Done(time.Since(began))
 						if err != nil {
 							recorder.Failed()
 							once.Do(func() { firstFailure = err.Error() })
-							pause = floodPause
+							pause = max(pause, floodPause)
 						}
-						contract.Pause(b.Context(), pause)
+						contract.Pause(running, pause)
 					}
 				})
 			}
 			clients.Wait()
-			s := recorder.Summary(d)
-			rows[i] = fmt.Sprintf("%s\t%s\t%d\t%d\t%.0f\t%.0f\t%.120s\n",
-				label, l.name, s.Count, s.Failed, s.P50, s.P99, firstFailure)
+			results[i] = loadResult{l.name, recorder.Summary(time.Since(start)), firstFailure}
 		})
 	}
 	all.Wait()
-	return strings.Join(rows, "")
+	return results
 }
 
 // floodOwner makes calls with an owner's token. No two have the same text, so no vector comes from a cache.
