@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,5 +92,34 @@ func TestFiltersOfBulkyValuesEqualAScan(t *testing.T) {
 	}
 	for range 200 {
 		compareWithScan(t, g, s, st)
+	}
+}
+
+// No other document has these fields, so the index doesn't even know their names.
+func TestAFieldThatOnlyABulkyValueHasIsReadFromItsDocument(t *testing.T) {
+	pad := `"pad":"` + strings.Repeat("-", snippet.OldMetadataBytes) + `"`
+	for field, metadata := range map[string]string{
+		"price":   `{` + repeated(600, `"%d":1`) + `,` + pad + `,"price":5}`,
+		"r.price": `{` + pad + `,"r":{` + repeated(2000, `"%d":1`) + `,"price":5}}`,
+		"rows.id": `{"rows":[` + repeated(6000, `{"id":%d}`) + `]}`,
+	} {
+		db := newDatabase(t, math.MaxInt64)
+		db.commit(func() {
+			db.put(1, snippet.Document{ID: "large", Metadata: []byte(metadata)}, 0, 1)
+			db.put(1, snippet.Document{ID: "small", Metadata: []byte(`{}`)}, 0, 1)
+		})
+		m, err := db.loaded(1).Select(t.Context(), &snippet.Selector{})
+		must(t, err)
+		must(t, m.EachPlace(t.Context(), snippet.ByField(field, false).FieldOrder(), func(id, place []byte) error {
+			if (place == nil) != (string(id) == "large") {
+				t.Errorf("by %s: the place of %q is %x", field, id, place)
+			}
+			return nil
+		}))
+		count, unknown, err := m.Count(t.Context(), field, nil, math.MaxInt)
+		must(t, err)
+		if count.Documents != 1 || len(count.Groups()) != 0 || !slices.Equal(unknown, []string{"large"}) {
+			t.Errorf("by %s: %d documents in %v, and %q unknown", field, count.Documents, count.Groups(), unknown)
+		}
 	}
 }

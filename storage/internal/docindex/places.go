@@ -2,6 +2,7 @@ package docindex
 
 import (
 	"context"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -13,6 +14,7 @@ func (m *Matches) EachPlace(ctx context.Context, order *snippet.FieldOrder, fn f
 	s := m.s
 	name, indexed := snippet.TermField(order.Field)
 	f, exists := s.field(name)
+	bulky := s.bulkyTerms(name)
 	undecided := m.undecided
 	var terms []snippet.Term
 	var buf []byte
@@ -21,7 +23,10 @@ func (m *Matches) EachPlace(ctx context.Context, order *snippet.FieldOrder, fn f
 			return ctx.Err()
 		}
 		terms = terms[:0]
+		complete := indexed
 		for _, t := range s.termsOf(row)[1:] {
+			// The row may have values of the field inside a bulky value, where they have no terms.
+			complete = complete && !slices.Contains(bulky, t)
 			if exists && s.terms[t].field == f.id {
 				terms = append(terms, s.value(t))
 			}
@@ -32,7 +37,7 @@ func (m *Matches) EachPlace(ctx context.Context, order *snippet.FieldOrder, fn f
 			undecided = undecided[1:]
 			known = false
 		}
-		if !known || !indexed {
+		if !known || !complete {
 			place = nil
 		}
 		if err := fn(s.id(row), place); err != nil {
