@@ -267,11 +267,14 @@ type Stats struct {
 	Bytes, LimitBytes uint64
 	// Misses counts the filters that found no index, and were evaluated by reading documents.
 	Misses uint64
+	// Lost is the number of collections that Indexes.Lost returns.
+	Lost int
 }
 
 // Stats returns the current statistics.
 func (w *Indexes) Stats() Stats {
+	lost := len(w.Lost())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return Stats{Bytes: uint64(w.used), LimitBytes: uint64(w.o.LimitBytes), Misses: w.misses}
+	return Stats{Bytes: uint64(w.used), LimitBytes: uint64(w.o.LimitBytes), Misses: w.misses, Lost: lost}
 }

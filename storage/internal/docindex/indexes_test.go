@@ -309,8 +309,8 @@ func TestAnIndexCountsAsLostUntilItIsLoadedAgain(t *testing.T) {
 	db := newDatabase(t, 1<<20)
 	check := func(when string, want int) {
 		t.Helper()
-		if lost := db.Lost(); len(lost) != want {
-			t.Errorf("%s: the lost indexes are %v", when, lost)
+		if lost := db.Lost(); len(lost) != want || db.Stats().Lost != want {
+			t.Errorf("%s: the lost indexes are %v, and the statistics count %d", when, lost, db.Stats().Lost)
 		}
 	}
 	fill(db, 1, 5)

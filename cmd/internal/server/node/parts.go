@@ -252,6 +252,9 @@ func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err
 	for name, option := range stats.Options {
 		status.Options[name] = wire.OptionValue{Value: option.Value, Source: option.Source}
 	}
+	if stats.Filters.Lost == 0 { // only the names of such collections need a view
+		return status, stats.DataBytes(), nil
+	}
 	view, err := s.store.View()
 	if err != nil {
 		return status, stats.DataBytes(), err
