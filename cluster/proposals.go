@@ -55,6 +55,7 @@ type proposal struct {
 	// onAllowance says that it has passed the storage's pressure as a small write of client: see proposals_small.go.
 	onAllowance bool
 	client      fair.Owner
+	collection  string
 	storedBytes int64 // command.Cost.Stored, once that is known
 	// reserved says that the proposal holds proposals.reservation.
 	reserved bool
@@ -179,10 +180,11 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	}
 	pr.owner = o
 	pr.client = fair.Owner(w.Owner)
+	pr.collection = w.Collection
 	pr.size = int64(len(encoded))
 	pr.divisible = w.Divisible
 	if isSmall(w, pr.size) {
-		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.size, allowedWhenLow(c))
+		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.collection, pr.size, allowedWhenLow(c))
 	} else {
 		err = p.gate.AcquireFor(o, pr.size, allowedWhenLow(c))
 	}

@@ -239,6 +239,7 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*pr
 	pr.divisible = first.divisible
 	pr.onAllowance = first.onAllowance
 	pr.client = first.client
+	pr.collection = first.collection
 	pr.reserved = true
 	return pr, p.enqueue(pr)
 }

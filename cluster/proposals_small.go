@@ -39,7 +39,7 @@ func (p *proposals) spendAllowance(batch []*proposal) []*proposal {
 		if !pr.onAllowance {
 			continue
 		}
-		err := p.gate.SpendAllowance(pr.client, max(pr.storedBytes, pr.size))
+		err := p.gate.SpendAllowance(pr.client, pr.collection, max(pr.storedBytes, pr.size))
 		if err == nil {
 			continue
 		}

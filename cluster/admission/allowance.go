@@ -11,33 +11,42 @@ import (
 // within an allowance, which counts the bytes that they store. A stopped storage has no allowance.
 
 const (
-	// allowanceBytes is what such writes may store in each allowanceWindow. That is a few hundred turns of a chat, and
-	// little even for a slow disk.
+	// allowanceBytes is what such writes may store in one collection in each allowanceWindow. That is a few hundred
+	// turns of a chat, and little even for a slow disk.
 	allowanceBytes  = 512 << 10
 	allowanceWindow = time.Second
+	// shardBytes is the same for all collections together. One of them alone meets its threshold at allowanceBytes.
+	shardBytes       = allowanceBytes + allowanceBytes/collectionFactor
+	collectionFactor = 4
 	// longestStop is how long after the storage has stopped small writes wait for it to resume. Most stops last for one
 	// flush. A longer one is a fault, in which clients are better off with a prompt refusal.
 	longestStop = 10 * time.Second
 )
 
-// allowance is a fixed-window rate limit that clients share by dynamic thresholds (Choudhury and Hahne): a client may
-// use only as much as remains free. So one client gets at most half, and n greedy ones leave a share for newcomers.
+// allowance is a fixed-window rate limit that is shared by dynamic thresholds (Choudhury and Hahne) on two levels. A
+// collection may use collectionFactor times what remains free in the shard, and a client only as much as remains for
+// its collection. So greedy collections leave a share for the others, and so do the greedy clients in a collection.
 type allowance struct {
 	began  time.Time
 	used   int64
+	usedIn map[string]int64 // by collection
 	usedBy map[fair.Owner]int64
 }
 
 // covers reports whether a client may store that many more bytes in this window.
-func (a *allowance) covers(client fair.Owner, bytes int64) bool {
-	return a.usedBy[client]+bytes <= allowanceBytes-(a.used+bytes)
+func (a *allowance) covers(client fair.Owner, collection string, bytes int64) bool {
+	// This is how much the collection can still store until it meets its threshold, which falls as it does so.
+	room := (collectionFactor*(shardBytes-a.used) - a.usedIn[collection]) / (collectionFactor + 1)
+	return a.usedBy[client]+bytes <= room-bytes
 }
 
-func (a *allowance) spend(client fair.Owner, bytes int64) {
+func (a *allowance) spend(client fair.Owner, collection string, bytes int64) {
 	if a.usedBy == nil {
+		a.usedIn = map[string]int64{}
 		a.usedBy = map[fair.Owner]int64{}
 	}
 	a.used += bytes
+	a.usedIn[collection] += bytes
 	a.usedBy[client] += bytes
 }
 
@@ -65,14 +74,16 @@ func (g *Gate) CheckSmall(o fair.Owner, size int64, deletes bool) error {
 // AcquireSmall is AcquireFor for a small write of a client, who differs from o if another node has forwarded the write.
 // If onAllowance is true, the write has passed the storage's pressure, and must not be proposed unless SpendAllowance
 // succeeds.
-func (g *Gate) AcquireSmall(o, client fair.Owner, size int64, deletes bool) (onAllowance bool, err error) {
+func (g *Gate) AcquireSmall(
+	o, client fair.Owner, collection string, size int64, deletes bool,
+) (onAllowance bool, err error) {
 	g.noteWrite()
 	gap := g.group.ApplyGap()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	reason, detail := g.objection(g.owners[o], size, deletes, gap, g.random())
 	// The pressure is the last of the Reasons, so no other one objects.
-	onAllowance = reason == contract.StorageStalled && !g.stopped && g.allowance.covers(client, size)
+	onAllowance = reason == contract.StorageStalled && !g.stopped && g.allowance.covers(client, collection, size)
 	if reason != "" && !onAllowance {
 		return false, g.refuse(reason, detail)
 	}
@@ -82,13 +93,13 @@ func (g *Gate) AcquireSmall(o, client fair.Owner, size int64, deletes bool) (onA
 
 // SpendAllowance charges the bytes that a write will store to its client, or returns *contract.OverloadError. It is a
 // step of its own because a short command may rewrite a large document, which only the command's cost reveals.
-func (g *Gate) SpendAllowance(client fair.Owner, bytes int64) error {
+func (g *Gate) SpendAllowance(client fair.Owner, collection string, bytes int64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.allowance.covers(client, bytes) {
+	if !g.allowance.covers(client, collection, bytes) {
 		return g.refuse(contract.StorageStalled, g.pressureDetail)
 	}
-	g.allowance.spend(client, bytes)
+	g.allowance.spend(client, collection, bytes)
 	return nil
 }
 

@@ -19,8 +19,12 @@ func newStalledGate() (*Gate, *gateInputs) {
 
 // writeSmall takes a short command that stores so many bytes through the gate, as if another node had forwarded it.
 func writeSmall(g *Gate, client fair.Owner, stored int64) error {
+	return writeSmallTo(g, "c", client, stored)
+}
+
+func writeSmallTo(g *Gate, collection string, client fair.Owner, stored int64) error {
 	const node, size = "node n2", 100
-	onAllowance, err := g.AcquireSmall(node, client, size, false)
+	onAllowance, err := g.AcquireSmall(node, client, collection, size, false)
 	if err != nil {
 		return err
 	}
@@ -28,7 +32,7 @@ func writeSmall(g *Gate, client fair.Owner, stored int64) error {
 	if !onAllowance {
 		return nil
 	}
-	return g.SpendAllowance(client, stored)
+	return g.SpendAllowance(client, collection, stored)
 }
 
 func TestFloodsOfSmallWritesLeaveOthersTheirAllowance(t *testing.T) {
@@ -55,6 +59,23 @@ func TestFloodsOfSmallWritesLeaveOthersTheirAllowance(t *testing.T) {
 		}
 		g.poll(g.allowance.began.Add(allowanceWindow))
 		must(t, writeSmall(g, "0", each))
+	}
+}
+
+func TestACollectionWithManyOwnersLeavesOthersTheirAllowance(t *testing.T) {
+	for _, collections := range []int{1, 3} {
+		g, _ := newStalledGate()
+		const each = 4 << 10
+		stored := 0
+		for i := range 5000 {
+			if writeSmallTo(g, fmt.Sprint("backfill", i%collections), fair.Owner(fmt.Sprint(i)), each) == nil {
+				stored += each
+			}
+		}
+		if stored > 640<<10 || collections == 1 && stored > allowanceBytes {
+			t.Errorf("%d collections have stored %d bytes", collections, stored)
+		}
+		must(t, writeSmallTo(g, "other", "quiet", each))
 	}
 }
 
