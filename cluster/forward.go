@@ -154,7 +154,8 @@ func (f *forwarder) awaitLeader(ctx context.Context, tried *attempts) bool {
 func (f *forwarder) proposeLocally(
 	ctx context.Context, w contract.Write, c *command.Command, encoded []byte,
 ) (*command.Result, error) {
-	if deadline, _ := ctx.Deadline(); isSmall(w, int64(len(encoded))) {
+	deadline, _ := ctx.Deadline()
+	if f.proposals.addWaiter(w, encoded, deadline) {
 		f.proposals.awaitStorage(ctx, time.Until(deadline))
 	}
 	pr, err := f.proposals.prepareFor(fair.OwnerOf(ctx), w, c, encoded)
@@ -226,15 +227,14 @@ func (f *forwarder) onPropose(ctx context.Context, body []byte) ([]byte, error) 
 // commands that come alone have a queue of their own.
 func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) error {
 	sender := fair.OwnerOf(ctx)
-	if len(list) == 1 && !list[0].Shared {
+	alone := len(list) == 1 && !list[0].Shared
+	if alone {
 		sender += " alone"
 	}
 	now := time.Now()
-	small := func(r outbox.Received) bool { return isSmall(r.Write, int64(len(r.Encoded))) }
-	if slices.ContainsFunc(list, small) {
-		// The commands get one response, so they wait together. A stopped storage would take none of them anyway.
-		mostUrgent := slices.MinFunc(list, func(a, b outbox.Received) int { return cmp.Compare(a.Left, b.Left) })
-		f.proposals.awaitStorage(ctx, mostUrgent.Left)
+	if alone && isSmall(list[0].Write, int64(len(list[0].Encoded))) {
+		// It needs no place among the waiters, because a node sends only a few requests of this kind at once.
+		f.proposals.awaitStorage(ctx, list[0].Left)
 	}
 	var longestWait time.Duration
 	pending := make([]*proposal, len(list)) // nil: refused, or only an admission check
@@ -243,6 +243,11 @@ func (f *forwarder) proposeAll(ctx context.Context, list []outbox.Received) erro
 		r := &list[i]
 		if r.Err == nil && r.Command != nil { // nodes of other shards don't know this group's format level
 			r.Err = f.proposals.check(r.Command, r.Encoded)
+		}
+		if r.Err == nil && r.Shared && f.proposals.addWaiter(r.Write, r.Encoded, now.Add(r.Left)) {
+			// The commands of a batch get one response but have different deadlines, so each must wait by itself. The
+			// rate limit is charged now, because the sender doesn't have it charged again.
+			r.Err = cmp.Or(f.proposals.admitClient(r.Write, r.Command), peers.ErrSendAlone)
 		}
 		if r.Err == nil {
 			longestWait = max(longestWait, r.Left)

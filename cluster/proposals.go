@@ -146,21 +146,27 @@ func (p *proposals) propose(ctx context.Context, c *command.Command) (*command.R
 
 var errCatchingUp = fmt.Errorf("%w: the new leader catches up", contract.ErrNotReady)
 
+// admitClient checks the token of a command's client, and charges its rate limits.
+func (p *proposals) admitClient(w contract.Write, c *command.Command) error {
+	if p.state.ClusterID() == "" {
+		return errForming // the first entry must be the cluster's id
+	}
+	if p.admit == nil {
+		return nil
+	}
+	err := p.admit(w, c != nil)
+	if errors.Is(err, contract.ErrToken) && p.state.TickTerm() != p.replica.term() {
+		// This new leader may not have applied the entry that created the token yet.
+		return errCatchingUp
+	}
+	return err
+}
+
 // prepareFor runs admission control for a client's command on the leader, and returns its proposal. With a nil
 // command, it only reports whether a write would be admitted, and returns no proposal.
 func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Command, encoded []byte) (*proposal, error) {
-	if p.state.ClusterID() == "" {
-		return nil, errForming // the first entry must be the cluster's id
-	}
-	if p.admit != nil {
-		err := p.admit(w, c != nil)
-		if errors.Is(err, contract.ErrToken) && p.state.TickTerm() != p.replica.term() {
-			// This new leader may not have applied the entry that created the token yet.
-			return nil, errCatchingUp
-		}
-		if err != nil {
-			return nil, err
-		}
+	if err := p.admitClient(w, c); err != nil {
+		return nil, err
 	}
 	if c == nil {
 		return nil, p.gate.CheckFor(o, 0, false)

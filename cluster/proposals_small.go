@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 )
 
 // Small writes: the commands that pass the storage's pressure within an allowance (admission/allowance.go).
@@ -17,6 +18,11 @@ const maxSmallBytes = 64 << 10
 // they are. So are the node's own commands, such as an embedder's vectors, for which no client names a collection.
 func isSmall(w contract.Write, bytes int64) bool {
 	return w.Collection != "" && !w.Line && bytes <= maxSmallBytes
+}
+
+// addWaiter reports whether a write should wait for a stop of the storage to end, and counts it if so.
+func (p *proposals) addWaiter(w contract.Write, encoded []byte, deadline time.Time) bool {
+	return isSmall(w, int64(len(encoded))) && p.replica.leads() && p.gate.AddWaiter(fair.Owner(w.Owner), deadline)
 }
 
 // awaitStorage holds a small write back while the storage has stopped, so that a short stop only delays it. left is how

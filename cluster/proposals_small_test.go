@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -10,6 +11,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/outbox"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
@@ -127,5 +130,52 @@ func TestASmallWriteWaitsWhileTheStorageHasStopped(t *testing.T) {
 		if err := <-waiting; err != nil {
 			t.Errorf("the write at %s after the stop: %v", n.id, err)
 		}
+	}
+}
+
+// forwarded returns a small write as it arrives in another node's batch.
+func (c *stalledCluster) forwarded(t *testing.T, owner string, left time.Duration) outbox.Received {
+	r := outbox.Received{Write: writeOf(owner), Left: left, Shared: true, Command: put("d", "1000")}
+	var err error
+	if r.Encoded, err = c.leader().proposals.encode(r.Command); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+//test:long
+func TestAHastyWriteDoesNotGetItsBatchRefusedDuringAStop(t *testing.T) {
+	c := newStalledCluster(t)
+	c.stop(t)
+	line := c.forwarded(t, "hasty", 200*time.Millisecond)
+	line.Write.Line = true
+	list := []outbox.Received{line, c.forwarded(t, "patient", time.Minute)}
+	if err := c.leader().ProposeHere(t.Context(), list); err != nil {
+		t.Fatal(err)
+	}
+	if !isStalled(list[0].Err) || !errors.Is(list[1].Err, peers.ErrSendAlone) {
+		t.Errorf("the hasty write: %v; the patient one: %v", list[0].Err, list[1].Err)
+	}
+}
+
+//test:long
+func TestOnlySomeWritesOfAFloodWaitForAStop(t *testing.T) {
+	c := newStalledCluster(t)
+	c.stop(t)
+	leader := c.leader()
+	list := slices.Repeat([]outbox.Received{c.forwarded(t, "flood", time.Minute)}, 200)
+	list = append(list, c.forwarded(t, "quiet", time.Minute))
+	if err := leader.ProposeHere(t.Context(), list); err != nil {
+		t.Fatal(err)
+	}
+	for i, r := range list {
+		waits := i < 64 || r.Write.Owner == "quiet"
+		if waits && !errors.Is(r.Err, peers.ErrSendAlone) || !waits && !isStalled(r.Err) {
+			t.Fatalf("write %d, of %s: %v", i, r.Write.Owner, r.Err)
+		}
+	}
+	_, err := leader.ProposeFor(t.Context(), writeOf("flood"), put("d", "1000"))
+	if waited := !leader.gate.InShortStop(); waited || !isStalled(err) {
+		t.Errorf("a further write at the leader: %v; it has waited out the stop: %v", err, waited)
 	}
 }

@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"slices"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -21,6 +22,9 @@ const (
 	// longestStop is how long after the storage has stopped small writes wait for it to resume. Most stops last for one
 	// flush. A longer one is a fault, in which clients are better off with a prompt refusal.
 	longestStop = 10 * time.Second
+	// maxWaiters bounds the small writes that wait for a stop to end. Each holds a permit of its node's API, which the
+	// writes to other shards need too, so this is half of the fewest permits that the API's adaptive limit leaves.
+	maxWaiters = 128
 )
 
 // allowance is a fixed-window rate limit that is shared by dynamic thresholds (Choudhury and Hahne) on two levels. A
@@ -107,13 +111,46 @@ func (g *Gate) SpendAllowance(client fair.Owner, collection string, bytes int64)
 func (g *Gate) InShortStop() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.stopped && time.Since(g.stoppedAt) < longestStop
+	return g.inShortStop()
+}
+
+func (g *Gate) inShortStop() bool { return g.stopped && time.Since(g.stoppedAt) < longestStop }
+
+// waiter is a small write that waits for a stop to end. It may wait at another node, which doesn't report when it gives
+// up, so it counts until its deadline.
+type waiter struct {
+	client   fair.Owner
+	deadline time.Time
+}
+
+// AddWaiter reports whether a small write should wait because the storage is in a short stop, and counts it if so. As
+// with the allowance, a client gets only as many places as remain free.
+func (g *Gate) AddWaiter(client fair.Owner, deadline time.Time) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.inShortStop() {
+		return false
+	}
+	now := time.Now()
+	g.waiters = slices.DeleteFunc(g.waiters, func(w waiter) bool { return w.deadline.Before(now) })
+	own := 0
+	for _, w := range g.waiters {
+		if w.client == client {
+			own++
+		}
+	}
+	if own >= maxWaiters-len(g.waiters) {
+		return false
+	}
+	g.waiters = append(g.waiters, waiter{client, deadline})
+	return true
 }
 
 // noteStop records whether the storage has stopped. The caller holds mu.
 func (g *Gate) noteStop(stopped bool, now time.Time) {
 	if stopped && !g.stopped {
 		g.stoppedAt = now
+		g.waiters = nil
 	}
 	g.stopped = stopped
 }

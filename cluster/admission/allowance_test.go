@@ -128,3 +128,29 @@ func TestSmallWritesWaitOnlyForAShortStop(t *testing.T) {
 		t.Error("a new stop doesn't count as short")
 	}
 }
+
+func TestTheWaitersForAStopAreBounded(t *testing.T) {
+	g, s := newStalledGate()
+	fill := func(deadline time.Time) (added int) {
+		for i := range 2 * maxWaiters {
+			if g.AddWaiter(fair.Owner(fmt.Sprint(i)), deadline) {
+				added++
+			}
+		}
+		return added
+	}
+	later := time.Now().Add(time.Hour)
+	for range 2 { // each stop begins without waiters
+		s.stopped = false
+		g.poll(time.Now())
+		if n := fill(later); n != 0 {
+			t.Errorf("%d writes wait without a stop", n)
+		}
+		s.stopped = true
+		g.poll(time.Now())
+		fill(time.Now().Add(-time.Second)) // their places are free again
+		if n := fill(later); n != maxWaiters {
+			t.Errorf("%d writes wait, want %d", n, maxWaiters)
+		}
+	}
+}

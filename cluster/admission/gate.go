@@ -111,6 +111,7 @@ type Gate struct {
 	allowance      allowance
 	stopped        bool // the storage takes no writes, since stoppedAt
 	stoppedAt      time.Time
+	waiters        []waiter // for the latest stop
 	// What the leader knows about the voters' disks.
 	noQuorum    bool // fewer than a quorum take entries
 	otherLeader bool // another voter has space and can lead
