@@ -74,7 +74,7 @@ func TestWhichWritesPassTheStoragesPressure(t *testing.T) {
 			passes bool
 		}{
 			{"a small write", writeOf("ana"), "1000", true},
-			{"a short write that stores a megabyte", writeOf("ana"), "1000000", false},
+			{"a short write that stores a megabyte", writeOf("ben at " + n.id), "1000000", false},
 			{"a long write", writeOf("ana"), strings.Repeat("x", maxSmallBytes), false},
 			{"a line of an import", line, "1000", false},
 			{"the node's own write", contract.Write{Authenticated: true}, "1000", false},

@@ -45,13 +45,23 @@ func (a *allowance) covers(client fair.Owner, collection string, bytes int64) bo
 }
 
 func (a *allowance) spend(client fair.Owner, collection string, bytes int64) {
+	a.makeMaps()
+	a.used += bytes
+	a.usedIn[collection] += bytes
+	a.usedBy[client] += bytes
+}
+
+// exhaust leaves a client nothing for the rest of this window, at no cost to the others.
+func (a *allowance) exhaust(client fair.Owner) {
+	a.makeMaps()
+	a.usedBy[client] = shardBytes
+}
+
+func (a *allowance) makeMaps() {
 	if a.usedBy == nil {
 		a.usedIn = map[string]int64{}
 		a.usedBy = map[fair.Owner]int64{}
 	}
-	a.used += bytes
-	a.usedIn[collection] += bytes
-	a.usedBy[client] += bytes
 }
 
 // renew begins a new window if the current one is over.
@@ -101,6 +111,8 @@ func (g *Gate) SpendAllowance(client fair.Owner, collection string, bytes int64)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !g.allowance.covers(client, collection, bytes) {
+		// Learning the cost has read the document on the one goroutine that proposes. Retries must not repeat that.
+		g.allowance.exhaust(client)
 		return g.refuse(contract.StorageStalled, g.pressureDetail)
 	}
 	g.allowance.spend(client, collection, bytes)

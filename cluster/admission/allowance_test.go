@@ -79,6 +79,19 @@ func TestACollectionWithManyOwnersLeavesOthersTheirAllowance(t *testing.T) {
 	}
 }
 
+func TestAnOwnerWhoseWriteStoresTooMuchIsNotAdmittedAgainInItsWindow(t *testing.T) {
+	g, _ := newStalledGate()
+	if writeSmall(g, "a", 1<<20) == nil {
+		t.Fatal("a megabyte has passed")
+	}
+	if _, err := g.AcquireSmall("a", "a", "c", 100, false); reasonOf(err) != contract.StorageStalled {
+		t.Fatalf("the retry: %v", err)
+	}
+	must(t, writeSmall(g, "b", allowanceBytes/2)) // the refusal has cost the others nothing
+	g.poll(g.allowance.began.Add(allowanceWindow))
+	must(t, writeSmall(g, "a", 100))
+}
+
 func TestTheAllowanceLiftsOnlyTheStoragesPressure(t *testing.T) {
 	g, s := newStalledGate()
 	must(t, g.CheckSmall("a", 100, false))
