@@ -9,7 +9,7 @@ import (
 )
 
 // Back pressure should fall on those who cause it. So the small writes that the storage's pressure would refuse pass
-// within an allowance, which counts the bytes that they store. A stopped storage has no allowance.
+// within an allowance, which counts the bytes that they store. A stopped storage admits none of them.
 
 const (
 	// allowanceBytes is what such writes may store in one collection in each allowanceWindow. That is a few hundred
@@ -106,7 +106,8 @@ func (g *Gate) AcquireSmall(
 }
 
 // SpendAllowance charges the bytes that a write will store to its client, or returns *contract.OverloadError. It is a
-// step of its own because a short command may rewrite a large document, which only the command's cost reveals.
+// step of its own because a short command may rewrite a large document, which only the command's cost reveals. It
+// ignores a stop: like any admitted write, this one goes on, because a refusal would hit the quiet clients.
 func (g *Gate) SpendAllowance(client fair.Owner, collection string, bytes int64) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
