@@ -76,7 +76,8 @@ func TestClientThatReadsAfterSendingGetsTheRefusal(t *testing.T) {
 			}
 		}
 	}
-	resp, err := follower.sendAllThenRead(t, "POST", "/v1/collections/c/import?redirect=true", wire.TypeNDJSON, size, true)
+	const redirected = "/v1/collections/c/import?redirect=true"
+	resp, err := follower.sendAllThenRead(t, "POST", redirected, wire.TypeNDJSON, size, true)
 	if err != nil || resp.StatusCode != http.StatusTemporaryRedirect || !resp.Close {
 		t.Errorf("a chunked import that is redirected: %v, %v", resp, err)
 	}

@@ -180,7 +180,8 @@ func newApplication(b *testing.B, c *proctest.Cluster) *application {
 	leader.Must(http.StatusCreated, http.MethodPut, archiveCollection, map[string]any{"embedder": ""}, nil)
 	for user := range quietUsers {
 		chat := map[string]any{"owner": quietOwner(user), "content": app.text(80)}
-		leader.Must(http.StatusCreated, http.MethodPut, floodCollection+"/docs/chat?wait=embedded&timeout=60s", chat, nil)
+		const path = floodCollection + "/docs/chat?wait=embedded&timeout=60s"
+		leader.Must(http.StatusCreated, http.MethodPut, path, chat, nil)
 	}
 	var admin, token wire.Token
 	leader.Must(http.StatusCreated, http.MethodPost, "/v1/tokens", wire.TokenInput{Role: "admin"}, &admin)

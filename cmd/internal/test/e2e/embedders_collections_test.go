@@ -129,7 +129,8 @@ func TestNoCollectionIsMissedByANewOrRestoredLeader(t *testing.T) {
 		others[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/filler", map[string]any{"embedder": ""}, nil)
 		filler := map[string]any{"content": strings.Repeat("filler ", 1000)}
 		for i := range 100 {
-			others[0].Must(http.StatusCreated, http.MethodPut, fmt.Sprint("/v1/collections/filler/docs/", i), filler, nil)
+			path := fmt.Sprint("/v1/collections/filler/docs/", i)
+			others[0].Must(http.StatusCreated, http.MethodPut, path, filler, nil)
 		}
 		for _, n := range others {
 			waitTruncated(t, n, self.AppliedIndex+2*collectionsOfMany)

@@ -7,7 +7,6 @@ import (
 	"go/types"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -24,7 +23,8 @@ var (
 // source of the packages that word refusals.
 func TestTheStateMachineFormatsStoredTextsWithoutTheCompilersTables(t *testing.T) {
 	wordsRefusals := func(name string) bool {
-		return slices.Contains([]string{"fsm", "storage/snippet"}, path.Dir(name)) && name != "storage/snippet/sprintf.go"
+		folder := path.Dir(name)
+		return (folder == "fsm" || folder == "storage/snippet") && name != "storage/snippet/sprintf.go"
 	}
 	for _, call := range callsIn(t, wordsRefusals) {
 		// An error with the package's prefix stops the node or fails a read, and never becomes a refusal.

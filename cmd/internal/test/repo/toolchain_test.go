@@ -33,6 +33,7 @@ esac`)
 
 func TestMakeSwitchesOnlyAnUntestedGoThatTheUserHasNotChosen(t *testing.T) {
 	oldest, newest := testedGo(t)
+	choice := "GOTOOLCHAIN=" + oldest
 	for name, row := range map[string]struct {
 		installed, setting, variable, argument string
 		want                                   string
@@ -45,8 +46,8 @@ func TestMakeSwitchesOnlyAnUntestedGoThatTheUserHasNotChosen(t *testing.T) {
 		"with an experiment":      {installed: "go1.100.1 X:nodwarf5", setting: "auto", want: newest},
 		"chosen with go env -w":   {installed: "go1.100.1", setting: "local", want: "go1.100.1", warns: true},
 		"tested and chosen":       {installed: newest, setting: "local", want: newest},
-		"chosen with a variable":  {installed: "go1.100.1", setting: "auto", variable: "GOTOOLCHAIN=" + oldest, want: oldest},
-		"chosen with an argument": {installed: "go1.100.1", setting: "auto", argument: "GOTOOLCHAIN=" + oldest, want: oldest},
+		"chosen with a variable":  {installed: "go1.100.1", setting: "auto", variable: choice, want: oldest},
+		"chosen with an argument": {installed: "go1.100.1", setting: "auto", argument: choice, want: oldest},
 	} {
 		args := []string{"--silent", "--eval", "which-go: ; @go env GOVERSION", "which-go"}
 		cmd := exec.Command("make", append(args, strings.Fields(row.argument)...)...)
@@ -87,7 +88,8 @@ func TestAReleaseSaysIfThereIsALaterSeriesOfGo(t *testing.T) {
 func TestSetupSaysHowToBuildIfTheTestedGoCannotBeDownloaded(t *testing.T) {
 	_, newest := testedGo(t)
 	out, err := script("setup.sh", withFakeGo(t, "go1.100.1", "auto"), "GOTOOLCHAIN="+newest, "OFFLINE=true", noApt)
-	if err == nil || !strings.Contains(out, "with the toolchain "+newest) || !strings.Contains(out, "GOTOOLCHAIN=local") {
+	namesBothWays := strings.Contains(out, "with the toolchain "+newest) && strings.Contains(out, "GOTOOLCHAIN=local")
+	if err == nil || !namesBothWays {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
