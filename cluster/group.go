@@ -225,6 +225,7 @@ func (g *Group) build() {
 		proposals:  g.proposals,
 		membership: g.membership,
 		expired:    g.parts.Expired,
+		pressure:   g.parts.Pressure,
 	}
 	g.diskRole = &diskRole{
 		o: g.o, log: g.log, metrics: g.metrics, replica: g.replica, roster: g.roster,

@@ -37,6 +37,8 @@ type leadership struct {
 	membership *membership
 	// expired is Parts.Expired.
 	expired func(ctx context.Context, ms int64) (*command.Command, error)
+	// pressure is Parts.Pressure.
+	pressure func() (pressure float64, detail string)
 }
 
 // run starts the duties for each term in which this node leads, and stops them after it. The observer

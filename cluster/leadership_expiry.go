@@ -7,8 +7,17 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 )
 
-// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them out.
-const expiryInterval = 5 * time.Second
+const (
+	// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them
+	// out.
+	expiryInterval = 5 * time.Second
+	// maxCostlyCommands bounds the commands of one check while the storage is under pressure. It always bounds those
+	// for tombstones, because each of them lists all collections, on every replica.
+	maxCostlyCommands = 20
+	// expiryPressure is the storage's pressure from which that bound holds. It is below the pressure at which the gate
+	// begins to refuse clients' writes, so that the sweep gives way first.
+	expiryPressure = 0.4
+)
 
 // sweep deletes expired documents until the context ends. It has a goroutine of its own, because on a busy cluster its
 // commands take seconds, and ticks and promotions must not wait for them.
@@ -35,7 +44,14 @@ func (l *leadership) removeExpired(ctx context.Context) {
 	// A collection refuses deletions while a cross-shard transaction locks it, which must not hold up the others.
 	// refused has the collections that have done so since the last success.
 	refused := map[string]bool{}
-	for began := time.Now(); time.Since(began) < expiryInterval; {
+	commands := 0
+	tombstoneCommands := 0
+	for began := time.Now(); time.Since(began) < expiryInterval; commands++ {
+		// These commands bypass the gate, so nothing else slows them down. Some always pass, because they free space.
+		// The check ends before it asks for a command, which would cost a collection its turn.
+		if commands >= maxCostlyCommands && l.isUnderPressure() {
+			return
+		}
 		deletion, err := l.expired(ctx, earlier.UnixMilli())
 		collection := deletion.GetMutation().GetCollection()
 		if err != nil || deletion == nil || refused[collection] {
@@ -47,10 +63,23 @@ func (l *leadership) removeExpired(ctx context.Context) {
 			return
 		case !result.GetOutcome().Applied():
 			refused[collection] = true
-		case deletion.GetRemoveTombstones() != nil && !result.GetMore():
-			return // tombstones come last, and a steady flow of them too must not get a command for every few
+		case deletion.GetRemoveTombstones() != nil:
+			tombstoneCommands++
+			// Tombstones come last, and a steady flow of them too must not get a command for every few.
+			if !result.GetMore() || tombstoneCommands == maxCostlyCommands {
+				return
+			}
 		default:
 			clear(refused)
 		}
 	}
+}
+
+// isUnderPressure asks the storage itself, because the gate reports pressure only once it refuses clients' writes.
+func (l *leadership) isUnderPressure() bool {
+	if l.pressure == nil {
+		return false
+	}
+	pressure, _ := l.pressure()
+	return pressure >= expiryPressure
 }

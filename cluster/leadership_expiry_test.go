@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -92,6 +93,52 @@ func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
 	}
 	sweeper.removeExpired(t.Context())
 	if commands != 1 {
+		t.Errorf("one check made %d commands", commands)
+	}
+}
+
+func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
+	const backlog = maxCostlyCommands + 5
+	for pressure, want := range map[float64]int{0: backlog, expiryPressure: maxCostlyCommands} {
+		c := newTestCluster(t)
+		c.parts = func(_ string, p *Parts) {
+			p.Pressure = func() (float64, string) { return pressure, "" }
+		}
+		leader := c.start("n1", 1)
+		c.allReady()
+		commands := 0
+		sweeper := *leader.leadership
+		sweeper.expired = func(context.Context, int64) (*command.Command, error) {
+			if commands == backlog {
+				return nil, nil
+			}
+			commands++
+			return put("d", "stands for a deletion"), nil
+		}
+		began := time.Now()
+		sweeper.removeExpired(t.Context())
+		ranOutOfTime := time.Since(began) >= expiryInterval // as it may on a slow machine
+		if commands > want || commands < want && !ranOutOfTime {
+			t.Errorf("at pressure %v, one check made %d commands, want %d", pressure, commands, want)
+		}
+	}
+}
+
+func TestASweepLeavesABacklogOfTombstonesToTheNext(t *testing.T) {
+	c := newTestCluster(t)
+	leader := c.start("n1", 1)
+	c.allReady()
+	leader.sm.upgrade(command.PurgeLevel)
+	leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // the first level with tombstones
+	commands := 0
+	sweeper := *leader.leadership
+	sweeper.expired = func(context.Context, int64) (*command.Command, error) {
+		commands++
+		removal := &command.RemoveTombstones{BeforeMs: endlessTombstones}
+		return &command.Command{Op: &command.Command_RemoveTombstones{RemoveTombstones: removal}}, nil
+	}
+	sweeper.removeExpired(t.Context())
+	if commands < 2 || commands > maxCostlyCommands {
 		t.Errorf("one check made %d commands", commands)
 	}
 }

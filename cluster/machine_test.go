@@ -95,6 +95,9 @@ func (m *machine) ApplyBatch(logs []*raft.Log) []any {
 // lockedCollection refuses all writes.
 const lockedCollection = "locked"
 
+// endlessTombstones is a time before which there are always more tombstones.
+const endlessTombstones = 1
+
 func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 	m.s.Clock = max(m.s.Clock, c.GetProposedMs())
 	res := &command.Result{Outcome: command.Outcome_DONE, Index: l.Index, Term: l.Term}
@@ -114,6 +117,8 @@ func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 		m.s.Members[op.SetMember.GetMember().GetNodeId()] = op.SetMember.GetMember()
 	case *command.Command_RemoveMember:
 		delete(m.s.Members, op.RemoveMember.GetNodeId())
+	case *command.Command_RemoveTombstones:
+		res.More = op.RemoveTombstones.GetBeforeMs() == endlessTombstones
 	case *command.Command_Mutation:
 		if op.Mutation.GetCollection() == lockedCollection {
 			res.Outcome = command.Outcome_WRITE_CONFLICT
