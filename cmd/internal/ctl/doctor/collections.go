@@ -38,9 +38,20 @@ func Collections(all []wire.Collection) []Check {
 	return slices.Concat(
 		nearLimit("collections", len(all), snippet.MaxCollections,
 			"Delete unused collections. Give each user or folder an owner instead of a collection."),
-		waiting.summarize("cluster", "the switch waits, because the new model has refused texts", confirmAdvice("NAME")),
-		exact.summarize("cluster", "there are many vectors", ApproximateAdvice("NAME")),
+		waiting.summarize("cluster", "the switch waits, because the new model has refused texts",
+			confirmAdvice("NAME")+listedWith("needs_confirmation")),
+		exact.summarize("cluster", "there are many vectors", ApproximateAdvice("NAME")+listedWith("suggest_approximate")),
 	)
+}
+
+// listedWith is a sentence for the advice of a summary. It says how to find all collections that have a field set.
+func listedWith(field string) string {
+	return " `snipctl collection list -o json` shows all these collections with `" + field + "`."
+}
+
+// labeledIn is listedWith for the collections for which a metric isn't zero.
+func labeledIn(metric string) string {
+	return " The node's `/metrics` show all these collections with `" + metric + "` above 0."
 }
 
 // Tokens warns if the tokens are near their limit.
@@ -68,7 +79,8 @@ func (p *perCollection) add(collection string, c Check) {
 	p.checks = append(p.checks, c)
 }
 
-// summarize returns the findings if they are few. Otherwise it returns one for all, made of its arguments.
+// summarize returns the findings if they are few. Otherwise it returns one for all, made of its arguments. That
+// names only some collections, so the advice must say how to list the rest.
 func (p *perCollection) summarize(where, problem, advice string) []Check {
 	if len(p.checks) <= maxNamed {
 		return p.checks

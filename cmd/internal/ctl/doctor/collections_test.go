@@ -29,6 +29,9 @@ func TestManyCollectionsShareOneFinding(t *testing.T) {
 			if isSummary != (want == 1) || c.Advice == "" {
 				t.Errorf("%d collections get %+v", count, c)
 			}
+			if strings.Contains(c.Advice, "all these collections") != isSummary {
+				t.Errorf("%d collections get the advice %q", count, c.Advice)
+			}
 		}
 	}
 }
