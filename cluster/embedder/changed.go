@@ -10,7 +10,8 @@ import (
 )
 
 // This file decides which collections a poll covers. It always covers those that a write has changed, and those that
-// are busy. Those that only wait in the backlog are covered at intervals. All others are at rest, and cost nothing.
+// are busy. Those that only wait in the backlog are covered at intervals, and those that only wait for scanOutdated a
+// few at a time. All others are at rest, and cost nothing.
 //
 // Invariant E1: a collection is at rest only if no poll would do anything for it until its row changes, or until one of
 // its batches fails. Whatever else makes a poll act, such as a timer or an answer of another shard, needs a case in
@@ -61,6 +62,7 @@ func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.
 		return list, slices.Collect(maps.Keys(t.generations)), err
 	}
 	names = append(names, retried...)
+	names = append(names, t.nextUnchecked()...)
 	slices.Sort(names)
 	names = slices.Compact(names)
 	changed := names
@@ -93,11 +95,34 @@ func (t *term) collectionsToPoll(state State, retried []string) (list []snippet.
 	return list, names, nil
 }
 
+// nextUnchecked returns the names of as many unchecked collections as one call of scanOutdated reaches. If each poll
+// covered all of them, the beginning of a term would take quadratic time.
+func (t *term) nextUnchecked() (names []string) {
+	if !t.recordsComposed() {
+		return nil
+	}
+	var texts uint64
+	for _, q := range t.backlogs {
+		if !q.takesOutdated() {
+			continue
+		}
+		for name, left := range q.unchecked {
+			names = append(names, name)
+			texts += left
+			if texts >= maxOutdatedScan {
+				return names
+			}
+		}
+	}
+	return names
+}
+
 // takeGenerations removes what earlier polls have recorded of some collections, and returns it.
 func (t *term) takeGenerations(names []string) (taken []polledGeneration) {
 	for _, name := range names {
 		for _, g := range t.generations[name] {
 			t.unembedded[g.embedder] -= g.unembedded
+			delete(t.backlogs[g.embedder].unchecked, name)
 			taken = append(taken, g)
 		}
 		delete(t.generations, name)
@@ -128,14 +153,19 @@ func (t *term) keepUnfinished(polled []snippet.Collection) {
 			continue
 		}
 		cur.coll = new(*c) // a pointer into the list would keep the whole list in memory
+		q := t.backlogs[cur.embedder]
 		// Texts that the model has refused stay without a vector, but aren't queued, so their collection is at rest.
-		if t.backlogs[cur.embedder].has(cur) {
+		if q.has(cur) {
 			t.queued[c.Name] = new(row)
+		}
+		if cur.checked < c.NextSnippet {
+			q.addUnchecked(c.Name, c.NextSnippet-cur.checked)
 		}
 	}
 }
 
-// isBusy reports whether a poll may have something to do for a collection that hasn't changed (E1). cur may be nil.
+// isBusy reports whether a poll may have something to do for a collection that hasn't changed (E1), apart from what
+// keepUnfinished notes in term.queued and backlog.unchecked. cur may be nil.
 func (t *term) isBusy(c *snippet.Collection, cur *scanCursor) bool {
 	switch {
 	case c.Changing() || c.Retiring(): // superviseChanges ends the tasks of a collection that it doesn't see
@@ -147,6 +177,5 @@ func (t *term) isBusy(c *snippet.Collection, cur *scanCursor) bool {
 	}
 	isScanned := cur.next >= c.NextSnippet && (cur.old == 0 || cur.unfound == 0)
 	_, mustRecord := cur.checkedToRecord(c)
-	isChecked := cur.checked == c.NextSnippet && !mustRecord && cur.outdated == nil
-	return !isScanned || !isChecked
+	return !isScanned || mustRecord || cur.outdated != nil
 }

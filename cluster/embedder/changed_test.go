@@ -11,6 +11,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -158,4 +159,158 @@ func TestACursorAtRestKeepsNoListOfCollections(t *testing.T) {
 	if other.Value() != nil || work.cursors[1].coll.ID != 1 {
 		t.Error("the list is still in memory")
 	}
+}
+
+// leveled is a node with a format level, which counts the texts that are checked for outdated vectors.
+type leveled struct {
+	*memory
+	level   uint32
+	checked uint64
+}
+
+func (n *leveled) State(context.Context) (State, error) { return n, nil }
+func (n *leveled) FormatLevel() uint32                  { return n.level }
+
+func (n *leveled) ModelInOtherShards(context.Context, string) (string, error) { return "", nil }
+
+func (n *leveled) CheckOtherShards(context.Context, string, func(string) error) error { return nil }
+
+func (n *leveled) FindSnippets(
+	_ context.Context, _ uint32, from, to uint64,
+	_ func(string, []byte) bool, _ func(*snippet.Document, *snippet.Snippet),
+) error {
+	n.checked += to - from
+	return nil
+}
+
+// withVectors returns a node whose texts all have a vector.
+func withVectors(level uint32, collections, texts int) *leveled {
+	n := &leveled{memory: &memory{}, level: level}
+	for coll := range collections {
+		n.add(coll, slices.Repeat([]string{"text"}, texts)...)
+		for number := range uint64(texts) {
+			n.colls[coll].vectors[number] = []byte{1}
+		}
+	}
+	return n
+}
+
+// pollWhileMore polls as long as a leader would without a write, and returns how many collections that has covered.
+func pollWhileMore(t *testing.T, work *term) (covered int) {
+	t.Helper()
+	for range 1000 {
+		applied, _ := work.node.AppliedPosition()
+		more := work.poll(applied)
+		covered += work.collections
+		if !more {
+			return covered
+		}
+	}
+	t.Fatal("the polls don't end")
+	return covered
+}
+
+func TestTheCheckForOutdatedVectorsIsLinearInTheCollections(t *testing.T) {
+	const collections, texts = 400, 50
+	n := withVectors(command.ComposedLevel, collections, texts)
+	work, _ := polling(t, n, &fakeModel{})
+	if covered := pollWhileMore(t, work); covered > 2*collections || n.checked != collections*texts {
+		t.Errorf("the polls have covered %d collections, and checked %d texts", covered, n.checked)
+	}
+}
+
+func TestCollectionsRestUntilTheLevelAllowsTheirCheck(t *testing.T) {
+	const collections, texts = 40, 50
+	n := withVectors(command.ComposedLevel-1, collections, texts)
+	work, poll := polling(t, n, &fakeModel{})
+	poll()
+	if covered := pollWhileMore(t, work); covered > 0 {
+		t.Errorf("below the level, a poll has covered %d collections", covered)
+	}
+	n.write(0).deleted = true
+	n.level = command.ComposedLevel
+	pollWhileMore(t, work)
+	if n.checked != (collections-1)*texts {
+		t.Errorf("%d texts were checked after the level has risen", n.checked)
+	}
+}
+
+func TestACollectionThatWaitsForTheLevelGetsItsVectorsWithoutAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &leveled{memory: &memory{}, level: command.ModelSettingsLevel - 1}
+		n.add(0, "a text")
+		work, poll := polling(t, n, &fakeModel{})
+		m := work.models["e"]
+		m.former = &model{Options: m.Options, calls: m.calls}
+		poll()
+		if n.embedded(0) != 0 {
+			t.Fatal("the collection hasn't waited")
+		}
+		time.Sleep(levelGrace)
+		repeat(3, poll)
+		if n.embedded(0) != 1 {
+			t.Error("the text has no vector")
+		}
+	})
+}
+
+func TestAScanThatHasQueuedNothingGoesOnWithoutAWrite(t *testing.T) {
+	blank := slices.Repeat([]string{" "}, 3*maxScan)
+	for _, isOld := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &memory{}
+			n.add(0)
+			_, poll := polling(t, n, &fakeModel{})
+			if isOld { // old texts are scanned downwards
+				n.add(0, "a text")
+				n.add(0, blank...)
+			} else {
+				poll()
+				n.add(0, blank...)
+				n.add(0, "a text")
+			}
+			repeat(5, poll)
+			if n.embedded(0) != 1 {
+				t.Errorf("old %t: the text behind the blank ones has no vector", isOld)
+			}
+		})
+	}
+}
+
+// Only a poll that covers a collection confirms that the model may still embed its texts.
+func TestAFailedBatchEndsTheRestOfItsCollection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &memory{}
+		n.add(0, "a text")
+		work, poll := polling(t, n, &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
+			return status(w, http.StatusServiceUnavailable, "down")
+		}})
+		poll()
+		if len(work.retries) != 1 || len(work.busy)+len(work.queued) > 0 {
+			t.Fatalf("%d retries, %d busy and %d queued", len(work.retries), len(work.busy), len(work.queued))
+		}
+		poll()
+		if work.collections != 1 {
+			t.Error("the poll that has queued the retry hasn't covered its collection")
+		}
+	})
+}
+
+func TestANameThatIsCreatedAgainBetweenTwoPollsGetsItsVectors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &memory{}
+		n.add(0, "a text", " ")
+		work, poll := polling(t, n, &fakeModel{})
+		repeat(3, poll)
+		n.write(0).deleted = true
+		n.add(1, "another text")
+		n.colls[1].Name = n.colls[0].Name
+		repeat(3, poll)
+		if n.embedded(1) != 1 || work.unembedded["e"] != 0 {
+			t.Errorf("%d vectors, %d pending", n.embedded(1), work.unembedded["e"])
+		}
+		if len(work.cursors) != 1 || len(work.progress) != 1 {
+			t.Errorf("the deleted collection is among %v", work.cursors)
+		}
+	})
 }

@@ -75,12 +75,12 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 		}
 		t.recordChecked(cur, c)
 		q := t.backlogs[cur.embedder]
-		isFull := q.bytes() >= maxBacklogBytes/2 // then a batch that finishes causes another poll
-		if cur.checked == c.NextSnippet || isFull {
+		if cur.checked == c.NextSnippet || !q.takesOutdated() {
 			continue
 		}
 		if left == 0 {
-			return true, nil
+			more = true
+			continue // a later collection may have nothing to check, and can then rest
 		}
 		s := span{cur.checked, min(cur.checked+left, c.NextSnippet)}
 		texts, err := readOutdated(ctx, state, c.ID, s)
@@ -98,6 +98,18 @@ func (t *term) scanOutdated(ctx context.Context, state State, all []snippet.Coll
 		more = more || len(texts) > 0 || cur.checked < c.NextSnippet
 	}
 	return more, nil
+}
+
+// takesOutdated reports whether there is room for texts with outdated vectors. If not, a batch that finishes causes
+// another poll.
+func (q *backlog) takesOutdated() bool { return q.bytes() < maxBacklogBytes/2 }
+
+// addUnchecked notes that a collection has texts left for scanOutdated.
+func (q *backlog) addUnchecked(name string, texts uint64) {
+	if q.unchecked == nil {
+		q.unchecked = map[string]uint64{}
+	}
+	q.unchecked[name] = texts
 }
 
 // checkedToRecord returns how far a collection is free of outdated vectors, and whether it is time to record that. It
