@@ -40,7 +40,8 @@ func Collections(all []wire.Collection) []Check {
 			"Delete unused collections. Give each user or folder an owner instead of a collection."),
 		waiting.summarize("cluster", "the switch waits, because the new model has refused texts",
 			confirmAdvice("NAME")+listedWith("needs_confirmation")),
-		exact.summarize("cluster", "there are many vectors", ApproximateAdvice("NAME")+listedWith("suggest_approximate")),
+		exact.summarize("cluster", "there are many vectors",
+			ApproximateAdvice("NAME")+listedWith("suggest_approximate")),
 	)
 }
 
