@@ -78,7 +78,7 @@ func (i *indexed) reset() {
 
 // sees records a collection and its analyzer.
 func (i *indexed) sees(c *snippet.Collection) {
-	seen := textindex.Collection{ID: c.ID, Analyzer: string(c.Analyzer)}
+	seen := textindex.Collection{ID: c.ID, Name: c.Name, Analyzer: string(c.Analyzer)}
 	if n := len(i.Collections); n == 0 || i.Collections[n-1] != seen {
 		i.Collections = append(i.Collections, seen)
 	}

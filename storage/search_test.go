@@ -561,3 +561,34 @@ func TestCachedPostingsStayBelowTheirLimitAndGoWithTheirSegments(t *testing.T) {
 		return db.words.Stats().WordCacheBytes == 0
 	})
 }
+
+// A new text.Version rebuilds every index, so each rebuild must cost the same beside any number of collections.
+func TestARebuildReadsNoOtherCollections(t *testing.T) {
+	const collections = 300
+	shared := newShared(t, small())
+	db, err := Open(t.TempDir(), small(), shared)
+	must(t, err)
+	defer func() { must(t, db.Close()) }()
+	var all []*snippet.Collection
+	commit(t, db, func(b *Batch) {
+		for i := range collections {
+			c := newCollection(t, b, fmt.Sprint("c", i))
+			put(t, b, c, "d", owner(1), 1, 0)
+			all = append(all, c)
+		}
+	})
+	rowsRead := func() uint64 { return shared.Stats().Counters.RowsRead() }
+	before := rowsRead()
+	commit(t, db, func(b *Batch) {
+		for _, c := range all {
+			c.Analyzer = "english"
+			must(t, b.PutCollection(c))
+		}
+	})
+	eventually(t, "new indexes", func() bool {
+		return !slices.ContainsFunc(all, func(c *snippet.Collection) bool { return db.words.Indexing(c) != nil })
+	})
+	if each := (rowsRead() - before) / collections; each == 0 || each > collections/4 {
+		t.Errorf("a rebuild has read %d rows", each)
+	}
+}

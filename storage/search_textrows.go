@@ -191,6 +191,8 @@ func (v wordsView) Index() uint64 { return v.v.position.Index }
 
 func (v wordsView) Collections() ([]snippet.Collection, error) { return v.v.Collections("", 0) }
 
+func (v wordsView) Collection(name string) (*snippet.Collection, error) { return v.v.Collection(name) }
+
 func (v wordsView) Texts(
 	ctx context.Context, coll uint32, from, to uint64, failed *error,
 ) iter.Seq[*textindex.Text] {

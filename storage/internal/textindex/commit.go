@@ -30,6 +30,7 @@ type Changes struct {
 // Collection is a collection with its analyzer.
 type Collection struct {
 	ID       uint32
+	Name     string
 	Analyzer string
 }
 
@@ -144,7 +145,7 @@ func (c *commit) collections() error {
 		if err != nil {
 			return err
 		}
-		c.colls[seen.ID] = &collectionIndexes{analyzer: seen.Analyzer, current: x}
+		c.colls[seen.ID] = &collectionIndexes{name: seen.Name, analyzer: seen.Analyzer, current: x}
 		if err := x.putRecord(c.rows, x.state.Load(), true); err != nil {
 			return err
 		}

@@ -100,6 +100,8 @@ type View interface {
 	// Index is the Raft index of the view's last commit.
 	Index() uint64
 	Collections() ([]snippet.Collection, error)
+	// Collection returns nil if no collection has the name.
+	Collection(name string) (*snippet.Collection, error)
 	// Texts yields the texts of a collection with numbers in [from, to), in order.
 	Texts(ctx context.Context, coll uint32, from, to uint64, failed *error) iter.Seq[*Text]
 	// Contents yields the numbers and texts of snippets with numbers in [from, to), in order.

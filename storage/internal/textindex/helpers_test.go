@@ -28,6 +28,10 @@ type memoryDB struct {
 	scanned int
 	// contents counts the calls of Content.
 	contents int
+	// rangeDeletions counts the calls of DeleteRange.
+	rangeDeletions int
+	// collection is what views return for any name.
+	collection *snippet.Collection
 }
 
 func (db *memoryDB) View() (View, error)    { return memoryView{db: db}, nil }
@@ -59,6 +63,8 @@ func (v memoryView) Close()                                     {}
 func (v memoryView) Index() uint64                              { return v.db.index }
 func (v memoryView) Collections() ([]snippet.Collection, error) { return nil, nil }
 func (v memoryView) Get(key []byte) ([]byte, error)             { return v.db.Get(key) }
+
+func (v memoryView) Collection(string) (*snippet.Collection, error) { return v.db.collection, nil }
 
 func (v memoryView) Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	v.db.iterators++
@@ -132,6 +138,7 @@ func (r memoryRows) Delete(key []byte) {
 }
 
 func (r memoryRows) DeleteRange(lo, hi []byte) {
+	r.db.rangeDeletions++
 	r.db.sorted = nil
 	maps.DeleteFunc(r.db.rows, func(key string, _ []byte) bool {
 		return strings.Compare(key, string(lo)) >= 0 && strings.Compare(key, string(hi)) < 0

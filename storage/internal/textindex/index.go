@@ -186,6 +186,7 @@ type Indexes struct {
 
 // collectionIndexes are the text indexes of a collection. Indexes.mu guards the fields.
 type collectionIndexes struct {
+	name     string // of the collection; it never changes
 	analyzer string // of the collection; an index may still have the previous one
 	// damaged is true if a verification found that current doesn't match the texts, or it runs out of owner numbers.
 	damaged bool

@@ -114,7 +114,7 @@ func first(r Reader, lo, hi []byte) (key, row []byte, err error) {
 }
 
 func (w *Indexes) loadCollection(v View, c *snippet.Collection) error {
-	own := &collectionIndexes{analyzer: string(c.Analyzer)}
+	own := &collectionIndexes{name: c.Name, analyzer: string(c.Analyzer)}
 	w.colls[c.ID] = own
 	for build := uint32(0); ; build++ {
 		// Find the next build.

@@ -1,6 +1,7 @@
 package textindex
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -17,6 +18,8 @@ const (
 	ownersAtOnce = 500
 	// maxRebuildPause bounds the pause after a failed rebuild, which begins at retryAfter.
 	maxRebuildPause = 16 * time.Minute
+	// maxPointDeletes is the number of rows up to which a rebuild deletes an index row by row.
+	maxPointDeletes = 256
 )
 
 // rebuild creates a new text index for a collection, because the analyzer changed or because there is no usable index.
@@ -47,9 +50,34 @@ func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, 
 	w.log.Info("the text index of a collection is rebuilt",
 		"collection", r.collection.Name, "analyzer", analyzer)
 	if old != nil {
-		return w.drop(id, old.build)
+		return w.dropBuild(id, old.build)
 	}
 	return nil
+}
+
+// dropBuild is drop without a range deletion, if the index is small. After each range deletion, RocksDB's next read
+// sorts all those in the memtable again, so rebuilding many small indexes would take quadratic time.
+func (w *Indexes) dropBuild(coll, build uint32) error {
+	v, err := w.db.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	var keys [][]byte
+	for key := range v.Few(appendRowKey(nil, coll, build, 0), appendRowKey(nil, coll, build+1, 0), &err) {
+		keys = append(keys, bytes.Clone(key))
+		if len(keys) > maxPointDeletes {
+			break
+		}
+	}
+	if err != nil || len(keys) > maxPointDeletes { // a range deletion also removes rows that can't be read
+		return w.drop(coll, build)
+	}
+	rows := w.db.NewRows()
+	for _, key := range keys {
+		rows.Delete(key)
+	}
+	return rows.Write()
 }
 
 // noteRebuild backs off exponentially while a collection's rebuilds fail. Commits keep waking the background goroutine,
@@ -105,9 +133,9 @@ func (w *Indexes) newRebuild(
 	if err != nil {
 		return nil, err
 	}
-	list, err := v.Collections()
-	i := slices.IndexFunc(list, func(c snippet.Collection) bool { return c.ID == id })
-	if err != nil || i < 0 {
+	collection, err := v.Collection(c.name)
+	isDeleted := collection == nil || collection.ID != id // a new collection may have taken the name
+	if err != nil || isDeleted {
 		v.Close()
 		return nil, err
 	}
@@ -115,20 +143,20 @@ func (w *Indexes) newRebuild(
 	if c.current != nil {
 		build = c.current.build + 1
 	}
-	x, err := w.newIndex(id, build, analyzer, list[i].NextSnippet)
+	x, err := w.newIndex(id, build, analyzer, collection.NextSnippet)
 	if err == nil {
-		err = w.drop(id, build) // of an interrupted rebuild
+		err = w.dropBuild(id, build) // of an interrupted rebuild
 	}
 	if err != nil {
 		v.Close()
 		return nil, err
 	}
 	x.building.Store(true)
-	x.old = list[i].NextSnippet
+	x.old = collection.NextSnippet
 	w.mu.Lock()
 	c.building, c.damaged = x, false
 	w.mu.Unlock()
-	return &rebuildRun{Indexes: w, ctx: ctx, x: x, old: c.current, view: v, collection: &list[i],
+	return &rebuildRun{Indexes: w, ctx: ctx, x: x, old: c.current, view: v, collection: collection,
 		owners: map[snippet.Owner]*Counts{}}, nil
 }
 

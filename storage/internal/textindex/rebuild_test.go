@@ -2,10 +2,13 @@ package textindex
 
 import (
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
 )
 
 // unreadableDB is a Database whose views can't be opened.
@@ -69,5 +72,38 @@ func TestCountsAreNotCachedFromTheTimeOfARebuild(t *testing.T) {
 	f.add(1, ownText)
 	if !usesCache() {
 		t.Error("the cache isn't used after the next commit")
+	}
+}
+
+func TestOnlyTheRebuildOfALargeIndexDeletesARange(t *testing.T) {
+	for owners, want := range map[int]int{3: 0, 2 * maxPointDeletes: 1} { // each owner has a row
+		f := newFixture(t, Options{})
+		f.add(owners, func(number uint64) (snippet.Owner, string) {
+			return snippet.Owner{Type: "user", ID: fmt.Sprint(number)}, "a text"
+		})
+		f.db.collection = &f.coll
+		c := f.colls[f.coll.ID]
+		old := c.current
+		f.must(f.rebuild(t.Context(), f.coll.ID, c, text.Standard))
+		if c.current == old || f.db.rangeDeletions != want {
+			t.Errorf("%d owners: %d range deletions, want %d", owners, f.db.rangeDeletions, want)
+		}
+		prefix := appendRowKey(nil, f.coll.ID, old.build, 0)
+		for key := range f.db.rows {
+			if strings.HasPrefix(key, string(prefix[:len(prefix)-1])) {
+				t.Fatalf("%d owners: the old index still has the row %q", owners, key)
+			}
+		}
+	}
+}
+
+func TestARebuildSkipsACollectionWhoseNameWasTakenOver(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.db.collection = &snippet.Collection{ID: f.coll.ID + 1}
+	c := f.colls[f.coll.ID]
+	old := c.current
+	f.must(f.rebuild(t.Context(), f.coll.ID, c, text.Standard))
+	if c.current != old {
+		t.Error("the index of the deleted collection was rebuilt")
 	}
 }
