@@ -9,16 +9,18 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-// rowsReadBy returns how many rows a node reads during a call. It takes the median of several calls, which leaves out
-// the periodic checks. Reading the metrics takes rows too, and these are subtracted.
+// rowsReadBy returns how many rows a node reads during a call. The periodic checks add rows, and on a busy machine they
+// overlap many calls, so it takes a low quantile of several. Reading the metrics takes rows too, and these are
+// subtracted. They may be counted one sample early or late, which makes some samples too low. So the quantile isn't
+// the minimum, and it leaves out the samples that have fewer rows than the metrics alone.
 func rowsReadBy(t *testing.T, base string, call func()) float64 {
 	t.Helper()
 	rowsRead := func() float64 {
 		metrics := proctest.Answer{Body: nodetest.Request(t, "GET", base+"/metrics", "")}
 		return metrics.Metric("snipdb_storage_rows_read_total")
 	}
-	median := func(call func()) float64 {
-		counts := make([]float64, 15)
+	sortedSamples := func(call func()) []float64 {
+		counts := make([]float64, 25)
 		before := rowsRead()
 		for i := range counts {
 			call()
@@ -27,9 +29,14 @@ func rowsReadBy(t *testing.T, base string, call func()) float64 {
 			before = after
 		}
 		slices.Sort(counts)
-		return counts[len(counts)/2]
+		return counts
 	}
-	return median(call) - median(func() {})
+	counts := sortedSamples(call)
+	idle := sortedSamples(func() {})
+	ofMetrics := idle[len(idle)/2]
+	tooLow, _ := slices.BinarySearch(counts, ofMetrics)
+	counts = counts[min(tooLow, len(counts)-1):]
+	return counts[len(counts)/3] - ofMetrics
 }
 
 //test:long
