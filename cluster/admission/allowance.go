@@ -34,33 +34,40 @@ type allowance struct {
 	began  time.Time
 	used   int64
 	usedIn map[string]int64 // by collection
-	usedBy map[fair.Owner]int64
+	usedBy map[collectionClient]int64
+}
+
+// collectionClient is a client within one collection. The customers of an application may each have a collection, but
+// share a token, or have users with the same id.
+type collectionClient struct {
+	collection string
+	client     fair.Owner
 }
 
 // covers reports whether a client may store that many more bytes in this window.
 func (a *allowance) covers(client fair.Owner, collection string, bytes int64) bool {
 	// This is how much the collection can still store until it meets its threshold, which falls as it does so.
 	room := (collectionFactor*(shardBytes-a.used) - a.usedIn[collection]) / (collectionFactor + 1)
-	return a.usedBy[client]+bytes <= room-bytes
+	return a.usedBy[collectionClient{collection, client}]+bytes <= room-bytes
 }
 
 func (a *allowance) spend(client fair.Owner, collection string, bytes int64) {
 	a.makeMaps()
 	a.used += bytes
 	a.usedIn[collection] += bytes
-	a.usedBy[client] += bytes
+	a.usedBy[collectionClient{collection, client}] += bytes
 }
 
-// exhaust leaves a client nothing for the rest of this window, at no cost to the others.
-func (a *allowance) exhaust(client fair.Owner) {
+// exhaust leaves a client nothing in a collection for the rest of this window, at no cost to the others.
+func (a *allowance) exhaust(client fair.Owner, collection string) {
 	a.makeMaps()
-	a.usedBy[client] = shardBytes
+	a.usedBy[collectionClient{collection, client}] = shardBytes
 }
 
 func (a *allowance) makeMaps() {
 	if a.usedBy == nil {
 		a.usedIn = map[string]int64{}
-		a.usedBy = map[fair.Owner]int64{}
+		a.usedBy = map[collectionClient]int64{}
 	}
 }
 
@@ -113,7 +120,7 @@ func (g *Gate) SpendAllowance(client fair.Owner, collection string, bytes int64)
 	defer g.mu.Unlock()
 	if !g.allowance.covers(client, collection, bytes) {
 		// Learning the cost has read the document on the one goroutine that proposes. Retries must not repeat that.
-		g.allowance.exhaust(client)
+		g.allowance.exhaust(client, collection)
 		return g.refuse(contract.StorageStalled, g.pressureDetail)
 	}
 	g.allowance.spend(client, collection, bytes)

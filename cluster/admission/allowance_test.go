@@ -167,3 +167,12 @@ func TestTheWaitersForAStopAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// An application with one token and a collection for each customer names no owner, so all its writes have one client.
+func TestAClientHasAnAllowanceInEachCollection(t *testing.T) {
+	g, _ := newStalledGate()
+	if writeSmallTo(g, "greedy", "token", 1<<20) == nil {
+		t.Error("a write that stores a megabyte has passed")
+	}
+	must(t, writeSmallTo(g, "quiet", "token", 1<<10))
+}
