@@ -11,9 +11,12 @@ const (
 	// expiryInterval is how often the leader checks for expired documents. Until they are deleted, reads filter them
 	// out.
 	expiryInterval = 5 * time.Second
-	// maxCostlyCommands bounds the commands of one check while the storage is under pressure. It always bounds those
-	// for tombstones, because each of them lists all collections, on every replica.
-	maxCostlyCommands = 20
+	// maxTombstoneCommands bounds the commands for tombstones in one check, because each of them lists all collections,
+	// on every replica.
+	maxTombstoneCommands = 20
+	// maxExpiredUnderPressure bounds the documents that one check deletes while the storage is under pressure. A bound
+	// on the commands would starve many collections with few documents, because each needs a command of its own.
+	maxExpiredUnderPressure = 20_000
 	// expiryPressure is the storage's pressure from which that bound holds. It is below the pressure at which the gate
 	// begins to refuse clients' writes, so that the sweep gives way first.
 	expiryPressure = 0.4
@@ -44,12 +47,12 @@ func (l *leadership) removeExpired(ctx context.Context) {
 	// A collection refuses deletions while a cross-shard transaction locks it, which must not hold up the others.
 	// refused has the collections that have done so since the last success.
 	refused := map[string]bool{}
-	commands := 0
+	documents := 0
 	tombstoneCommands := 0
-	for began := time.Now(); time.Since(began) < expiryInterval; commands++ {
+	for began := time.Now(); time.Since(began) < expiryInterval; {
 		// These commands bypass the gate, so nothing else slows them down. Some always pass, because they free space.
 		// The check ends before it asks for a command, which would cost a collection its turn.
-		if commands >= maxCostlyCommands && l.isUnderPressure() {
+		if documents >= maxExpiredUnderPressure && l.isUnderPressure() {
 			return
 		}
 		deletion, err := l.expired(ctx, earlier.UnixMilli())
@@ -66,10 +69,11 @@ func (l *leadership) removeExpired(ctx context.Context) {
 		case deletion.GetRemoveTombstones() != nil:
 			tombstoneCommands++
 			// Tombstones come last, and a steady flow of them too must not get a command for every few.
-			if !result.GetMore() || tombstoneCommands == maxCostlyCommands {
+			if !result.GetMore() || tombstoneCommands == maxTombstoneCommands {
 				return
 			}
 		default:
+			documents += len(deletion.GetMutation().GetDeleteDocuments().GetDocuments())
 			clear(refused)
 		}
 	}

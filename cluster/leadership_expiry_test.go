@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"sync/atomic"
+	"slices"
 	"testing"
 	"time"
 
@@ -52,6 +53,7 @@ func TestASweepLeavesWhatExpiresMeanwhile(t *testing.T) {
 
 func TestALockedCollectionHoldsUpNoOtherInASweep(t *testing.T) {
 	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 	leader := c.start("n1", 1)
 	c.allReady()
 	const backlog = 25
@@ -98,14 +100,24 @@ func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
 }
 
 func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
-	const backlog = maxCostlyCommands + 5
-	for pressure, want := range map[float64]int{0: backlog, expiryPressure: maxCostlyCommands} {
+	const backlog = 25 // commands
+	for _, row := range []struct {
+		pressure            float64
+		documents, commands int
+	}{
+		{0, maxExpiredUnderPressure / 10, backlog},
+		{expiryPressure, maxExpiredUnderPressure / 10, 10},
+		{expiryPressure, 1, backlog}, // as for many collections with one expired note each
+	} {
 		c := newTestCluster(t)
+		c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 		c.parts = func(_ string, p *Parts) {
-			p.Pressure = func() (float64, string) { return pressure, "" }
+			p.Pressure = func() (float64, string) { return row.pressure, "" }
 		}
 		leader := c.start("n1", 1)
 		c.allReady()
+		leader.sm.upgrade(command.PurgeLevel)
+		leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // a level that has this deletion
 		commands := 0
 		sweeper := *leader.leadership
 		sweeper.expired = func(context.Context, int64) (*command.Command, error) {
@@ -113,19 +125,25 @@ func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
 				return nil, nil
 			}
 			commands++
-			return put("d", "stands for a deletion"), nil
+			found := slices.Repeat([]*command.FoundDocument{{Id: "d"}}, row.documents)
+			deletion := put("d", "")
+			deletion.GetMutation().Op = &command.Mutation_DeleteDocuments{
+				DeleteDocuments: &command.DeleteDocuments{Documents: found},
+			}
+			return deletion, nil
 		}
 		began := time.Now()
 		sweeper.removeExpired(t.Context())
 		ranOutOfTime := time.Since(began) >= expiryInterval // as it may on a slow machine
-		if commands > want || commands < want && !ranOutOfTime {
-			t.Errorf("at pressure %v, one check made %d commands, want %d", pressure, commands, want)
+		if commands > row.commands || commands < row.commands && !ranOutOfTime {
+			t.Errorf("%+v: one check made %d commands", row, commands)
 		}
 	}
 }
 
 func TestASweepLeavesABacklogOfTombstonesToTheNext(t *testing.T) {
 	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 	leader := c.start("n1", 1)
 	c.allReady()
 	leader.sm.upgrade(command.PurgeLevel)
@@ -138,7 +156,7 @@ func TestASweepLeavesABacklogOfTombstonesToTheNext(t *testing.T) {
 		return &command.Command{Op: &command.Command_RemoveTombstones{RemoveTombstones: removal}}, nil
 	}
 	sweeper.removeExpired(t.Context())
-	if commands < 2 || commands > maxCostlyCommands {
+	if commands < 2 || commands > maxTombstoneCommands {
 		t.Errorf("one check made %d commands", commands)
 	}
 }
