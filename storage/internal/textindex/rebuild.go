@@ -49,10 +49,13 @@ func (w *Indexes) rebuild(ctx context.Context, id uint32, c *collectionIndexes, 
 	}
 	w.log.Info("the text index of a collection is rebuilt",
 		"collection", r.collection.Name, "analyzer", analyzer)
-	if old != nil {
-		return w.dropBuild(id, old.build)
+	if old == nil {
+		return nil
 	}
-	return nil
+	// A commit that began before the swap still writes to the old index, so wait for its end.
+	_, release := w.db.Hold()
+	release()
+	return w.dropBuild(id, old.build)
 }
 
 // dropBuild is drop without a range deletion, if the index is small. After each range deletion, RocksDB's next read

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -105,5 +106,37 @@ func TestARebuildSkipsACollectionWhoseNameWasTakenOver(t *testing.T) {
 	f.must(f.rebuild(t.Context(), f.coll.ID, c, text.Standard))
 	if c.current != old {
 		t.Error("the index of the deleted collection was rebuilt")
+	}
+}
+
+// holdingDB is a Database that calls a function whenever commits are held up.
+type holdingDB struct {
+	*memoryDB
+	onHold func()
+}
+
+func (db holdingDB) Hold() (uint64, func()) {
+	db.onHold()
+	return db.memoryDB.Hold()
+}
+
+// A commit that has begun before the indexes were swapped still writes to the old one. A purge would never find its
+// rows, which may have an owner's id.
+func TestARebuildDropsTheRowsOfACommitThatWasInProgress(t *testing.T) {
+	f := newFixture(t, Options{})
+	f.db.collection = &f.coll
+	c := f.colls[f.coll.ID]
+	old := c.current
+	lateRow := string(old.ownerKey(nil, snippet.Owner{Type: "user", ID: "ana"}))
+	finishCommit := sync.OnceFunc(func() { f.db.rows[lateRow] = []byte{1} })
+	f.Indexes.db = holdingDB{f.db, func() {
+		if c.current != old {
+			finishCommit()
+		}
+	}}
+	f.must(f.rebuild(t.Context(), f.coll.ID, c, text.Standard))
+	finishCommit()
+	if c.current == old || f.db.rows[lateRow] != nil {
+		t.Error("the old index, or a row of it, is left")
 	}
 }
