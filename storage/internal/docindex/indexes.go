@@ -268,12 +268,12 @@ type Stats struct {
 	// Misses counts the filters that found no index, and were evaluated by reading documents.
 	Misses uint64
 	// Lost is the number of collections that Indexes.Lost returns.
-	Lost int
+	Lost uint64
 }
 
 // Stats returns the current statistics.
 func (w *Indexes) Stats() Stats {
-	lost := len(w.Lost())
+	lost := uint64(len(w.Lost()))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return Stats{Bytes: uint64(w.used), LimitBytes: uint64(w.o.LimitBytes), Misses: w.misses, Lost: lost}

@@ -309,7 +309,7 @@ func TestAnIndexCountsAsLostUntilItIsLoadedAgain(t *testing.T) {
 	db := newDatabase(t, 1<<20)
 	check := func(when string, want int) {
 		t.Helper()
-		if lost := db.Lost(); len(lost) != want || db.Stats().Lost != want {
+		if lost := db.Lost(); len(lost) != want || db.Stats().Lost != uint64(want) {
 			t.Errorf("%s: the lost indexes are %v, and the statistics count %d", when, lost, db.Stats().Lost)
 		}
 	}

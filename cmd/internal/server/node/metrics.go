@@ -179,6 +179,8 @@ func collectStats(send sender, s *storage.Stats) {
 	send.counter("snipdb_storage_filter_misses_total",
 		"Filters that were evaluated by reading documents, because the filter index was being loaded or doesn't fit.",
 		float64(s.Filters.Misses))
+	send.gauge("snipdb_storage_filter_unindexed_collections",
+		"Collections that are being filtered without an index, because it doesn't fit.", float64(s.Filters.Lost))
 	send.gauge("snipdb_storage_vector_memory_bytes", "Bytes of cached vectors.", float64(s.VectorBytes))
 	send.gauge("snipdb_storage_vector_memory_limit_bytes", "Limit of cached vectors (--vector-memory).",
 		float64(s.VectorLimitBytes))
