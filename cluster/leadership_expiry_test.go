@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"context"
-	"sync/atomic"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
