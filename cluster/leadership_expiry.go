@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
 )
 
 const (
@@ -14,10 +15,12 @@ const (
 	// maxTombstoneCommands bounds the commands for tombstones in one check, because each of them lists all collections,
 	// on every replica.
 	maxTombstoneCommands = 20
-	// maxExpiredUnderPressure bounds the documents that one check deletes while the storage is under pressure. A bound
-	// on the commands would starve many collections with few documents, because each needs a command of its own.
+	// maxExpiredUnderPressure and maxStepsUnderPressure bound the documents and the work of one check while the storage
+	// is under pressure. A bound on the commands would starve many collections with few documents, because each needs a
+	// command of its own.
 	maxExpiredUnderPressure = 20_000
-	// expiryPressure is the storage's pressure from which that bound holds. It is below the pressure at which the gate
+	maxStepsUnderPressure   = 20
+	// expiryPressure is the storage's pressure from which those bounds hold. It is below the pressure at which the gate
 	// begins to refuse clients' writes, so that the sweep gives way first.
 	expiryPressure = 0.4
 )
@@ -48,11 +51,14 @@ func (l *leadership) removeExpired(ctx context.Context) {
 	// refused has the collections that have done so since the last success.
 	refused := map[string]bool{}
 	documents := 0
+	var spent command.Cost
 	tombstoneCommands := 0
 	for began := time.Now(); time.Since(began) < expiryInterval; {
 		// These commands bypass the gate, so nothing else slows them down. Some always pass, because they free space.
 		// The check ends before it asks for a command, which would cost a collection its turn.
-		if documents >= maxExpiredUnderPressure && l.isUnderPressure() {
+		share := command.Cost{Memory: spent.Memory / maxStepsUnderPressure, Work: spent.Work / maxStepsUnderPressure}
+		didMuch := documents >= maxExpiredUnderPressure || !share.FitsStep()
+		if didMuch && l.isUnderPressure() {
 			return
 		}
 		deletion, err := l.expired(ctx, earlier.UnixMilli())
@@ -60,6 +66,9 @@ func (l *leadership) removeExpired(ctx context.Context) {
 		if err != nil || deletion == nil || refused[collection] {
 			return
 		}
+		cost := l.estimate(ctx, deletion, earlier.UnixMilli())
+		spent.Memory += cost.Memory
+		spent.Work += cost.Work
 		result, err := l.proposals.system(ctx, "delete expired documents", deletion)
 		switch {
 		case err != nil:
@@ -77,6 +86,15 @@ func (l *leadership) removeExpired(ctx context.Context) {
 			clear(refused)
 		}
 	}
+}
+
+// estimate returns the cost of a command, or the zero cost if it is unknown. Proposing the command reports the error.
+func (l *leadership) estimate(ctx context.Context, c *command.Command, ms int64) command.Cost {
+	if l.proposals.costs == nil {
+		return command.Cost{}
+	}
+	cost, _ := l.proposals.costs.Estimate(ctx, c, ms)
+	return cost
 }
 
 // isUnderPressure asks the storage itself, because the gate reports pressure only once it refuses clients' writes.

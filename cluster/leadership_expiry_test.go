@@ -103,16 +103,21 @@ func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
 	const backlog = 25 // commands
 	for _, row := range []struct {
 		pressure            float64
+		memory              int64
 		documents, commands int
 	}{
-		{0, maxExpiredUnderPressure / 10, backlog},
-		{expiryPressure, maxExpiredUnderPressure / 10, 10},
-		{expiryPressure, 1, backlog}, // as for many collections with one expired note each
+		{0, command.StepMemory, maxExpiredUnderPressure / 10, backlog},
+		{expiryPressure, 0, maxExpiredUnderPressure / 10, 10},
+		{expiryPressure, command.StepMemory, 10, maxStepsUnderPressure + 1}, // few documents, but large ones
+		{expiryPressure, 1000, 1, backlog},                                  // as for many collections with one expired note each
 	} {
 		c := newTestCluster(t)
 		c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 		c.parts = func(_ string, p *Parts) {
 			p.Pressure = func() (float64, string) { return row.pressure, "" }
+			p.Costs = &EntryCosts{Estimate: func(context.Context, *command.Command, int64) (command.Cost, error) {
+				return command.Cost{Memory: row.memory}, nil
+			}}
 		}
 		leader := c.start("n1", 1)
 		c.allReady()
