@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -141,4 +142,23 @@ func TestAPurgeRemovesTheBlobFilesOfTheLastVectors(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A background compaction replaces the tables of the vectors, but leaves their blob files in use.
+func TestAPurgeRewritesBlobFilesThatHaveOutlivedTheirTables(t *testing.T) {
+	w := newFilled(t)
+	db, release := w.DB()
+	defer release()
+	old, err := matching(db.dir, `\.blob$`)
+	must(t, err)
+	p := &purge{DB: db, ctx: t.Context()}
+	if p.usesTable(old) || !p.usesBlobFile(old) {
+		t.Fatalf("the blob files %v aren't seen as the only old files in use", old)
+	}
+	must(t, p.rewrite(old))
+	eventually(t, "the old blob files are gone", func() bool {
+		left, err := matching(db.dir, `\.blob$`)
+		must(t, err)
+		return len(left) > 0 && !slices.ContainsFunc(left, func(path string) bool { return slices.Contains(old, path) })
+	})
 }
