@@ -29,11 +29,14 @@ struct rocksdb_block_based_table_options_t {
   ROCKSDB_NAMESPACE::BlockBasedTableOptions rep;
 };
 
+class RoomKeeper;  // native_space.cc
+
 struct snip_shared {
   std::shared_ptr<ROCKSDB_NAMESPACE::Cache> cache;
   std::shared_ptr<ROCKSDB_NAMESPACE::WriteBufferManager> memtables;
   std::shared_ptr<ROCKSDB_NAMESPACE::RateLimiter> limiter;  // null: no limit
   std::shared_ptr<ROCKSDB_NAMESPACE::SstFileManager> files;
+  std::shared_ptr<RoomKeeper> room;
   std::shared_ptr<ROCKSDB_NAMESPACE::Statistics> statistics;  // null: none
 };
 

@@ -23,6 +23,8 @@ const (
 	// The disk is full below mark/fullShare, and no longer from twice that. Compactions
 	// leave twice that free.
 	fullShare = 4
+	// With less than nearMarks times the mark left, an idle node checks its disk as often as a busy one.
+	nearMarks = 4
 	// A write takes writeFactor times its bytes until it is compacted: in the Raft log, in
 	// RocksDB's log and in a data file.
 	writeFactor = 3
@@ -90,9 +92,12 @@ func (g *Gate) pollDisk(maxAge time.Duration) {
 	g.mu.Unlock()
 	g.logDisk(now, wasLow)
 	if g.o.DiskRoom != nil {
-		g.o.DiskRoom(left - min(left, 2*mark/fullShare))
+		g.o.DiskRoom(CompactionRoom(left, mark))
 	}
 }
+
+// CompactionRoom returns how many of the bytes that are left on a disk with that mark compactions may use.
+func CompactionRoom(left, mark uint64) uint64 { return left - min(left, 2*mark/fullShare) }
 
 // logDisk logs when the disk becomes low and when it has space again.
 func (g *Gate) logDisk(d Disk, wasLow bool) {

@@ -67,10 +67,11 @@ func (g *Gate) Run(ctx context.Context) {
 }
 
 // isStrained reports whether disk, memory or storage are a reason to refuse writes, which must end as soon as it can.
+// A disk near its mark counts too, because compactions go on without writes, and their room must be up to date.
 func (g *Gate) isStrained() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.disk.Low || g.memoryLow || g.pressure > pressureKnee
+	return g.disk.Left < nearMarks*g.disk.Mark || g.memoryLow || g.pressure > pressureKnee
 }
 
 // noteWrite must be called before a write is checked. The first write on an idle node brings the readings of disk and

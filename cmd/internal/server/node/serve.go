@@ -35,6 +35,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/raftlog"
@@ -342,11 +343,21 @@ func (s *server) openStorage() (err error) {
 	s.warnOfLowerContainerLimit()
 	s.warnOfLowMemory()
 	memory.TuneMalloc(s.config.memoryLimit())
+	// RocksDB begins to compact while it opens, long before the gate reads the disk.
+	s.limitCompactions(options.DiskLowBytes)
 	if s.store, err = storage.OpenStore(s.dir.State(), options, s.shared); err != nil {
 		return s.dir.ExplainDamage(err)
 	}
+	s.limitCompactions(options.DiskLowBytes) // RocksDB has taken the files that it found out of that room
 	s.governor = memory.Start(int64(s.config.memoryLimit()), s.store, s.cacheBudget(), s.log)
 	return nil
+}
+
+// limitCompactions gives compactions the room that the data disk has now. Later the gate does that.
+func (s *server) limitCompactions(mark int64) {
+	if free, _, err := s.dir.Free(); err == nil {
+		s.shared.SetRoom(admission.CompactionRoom(free, uint64(mark)))
+	}
 }
 
 func (s *server) openStateMachine() (err error) {
