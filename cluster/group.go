@@ -138,6 +138,7 @@ func (g *Group) build() {
 		ApplyGap:   g.applyGap,
 		Pressure:   g.parts.Pressure,
 		Stopped:    g.parts.Stopped,
+		Jammed:     g.parts.Jammed,
 		Unflushed:  g.parts.Unflushed,
 		Registerer: registerer,
 	})

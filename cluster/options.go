@@ -154,6 +154,8 @@ type Parts struct {
 	Pressure func() (pressure float64, detail string)
 	// Stopped says whether the storage takes no writes at all for now.
 	Stopped func() bool
+	// Jammed says whether the pressure comes from compactions that lack disk space.
+	Jammed func() bool
 	// LogDiskFree returns the free and total bytes of the log's disk. It is nil if the log is on the data disk.
 	LogDiskFree func() (free, total uint64, err error)
 	// Unflushed returns how many bytes the state machine must still write to disk.

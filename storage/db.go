@@ -28,6 +28,9 @@ type DB struct {
 	opts   Options
 	log    *slog.Logger
 	limits limits
+	// configured has the options with which the database was opened, for those that change for a while.
+	configured *resolved
+	shared     *Shared
 	// postponedCompactions returns how many compactions of this database RocksDB has put off for lack of disk space.
 	postponedCompactions func() uint64
 	// memtableBytes is the size at which each family's memtable is full. It changes with the memory budget.
@@ -64,6 +67,15 @@ type DB struct {
 	batches sync.Pool
 	// stopCompacting ends the goroutine that compacts tombstones; nil if the database is read-only.
 	stopCompacting func()
+	// jamWatcher is nil if the database is read-only. jammed is its verdict.
+	jamWatcher *jamWatcher
+	jammed     atomic.Bool
+	// compactsAlone is set while Store.Reclaim has switched RocksDB's own compactions off.
+	compactsAlone atomic.Bool
+	// roomWanted makes the next round of Store.Reclaim compact, whatever its estimate of the waste.
+	roomWanted atomic.Bool
+	// missingBytes is Stats.MissingBytes.
+	missingBytes atomic.Uint64
 	// damaged is true if Store.Damage has last returned an error.
 	damaged atomic.Bool
 
@@ -88,6 +100,7 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		if err := os.MkdirAll(dir, 0o750); err != nil {
 			return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 		}
+		s.suspendRoom(false) // nothing would watch the compactions of this database
 		vectorcache.MakeRoom(dir, func() (int64, error) { return o.spareBytes(dir) })
 	}
 	postponedBefore := s.Stats().Counters.postponedCompactions
@@ -96,12 +109,14 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
 	}
 	db := &DB{
-		dir:    dir,
-		opts:   o,
-		log:    o.logger(),
-		limits: r.limits(),
-		n:      n,
-		pins:   newPins(),
+		dir:        dir,
+		opts:       o,
+		log:        o.logger(),
+		limits:     r.limits(),
+		configured: r,
+		shared:     s,
+		n:          n,
+		pins:       newPins(),
 	}
 	db.postponedCompactions = func() uint64 {
 		return max(s.Stats().Counters.postponedCompactions, postponedBefore) - postponedBefore
@@ -123,7 +138,9 @@ func Open(dir string, o Options, s *Shared) (*DB, error) {
 	db.searchPermits = s.searchPermits
 	db.snippetPermits = s.snippetPermits
 	db.vectors = vectorcache.New(vectorDB{db}, db.vectorOptions())
+	db.jamWatcher = db.startJamWatcher() // before the text index writes, which a jam would hold up
 	if db.words, err = db.openWords(); err != nil {
+		db.jamWatcher.stop()
 		db.hitRows.Close()
 		n.close()
 		return nil, fmt.Errorf("storage: open %s: %w", dir, err)
@@ -220,7 +237,8 @@ func (db *DB) Close() error {
 			db.closed = fmt.Errorf("storage: close %s: %w", db.dir, err)
 			return
 		}
-		if db.hitRows != nil {
+		if db.words != nil {
+			db.jamWatcher.stop() // only now, because it may have to release a flush that has a pin
 			db.hitRows.Close()
 		}
 		db.n.close()

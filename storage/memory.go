@@ -104,8 +104,8 @@ func (db *DB) resize(l MemoryLimits) {
 func (db *DB) resizeMemtables(o Options) {
 	const name = "write_buffer_size"
 	r, _ := o.resolve() // SetMemoryLimits has validated the options
-	for cf, family := range db.n.families {
-		if err := db.n.db.SetOptionsCF(family.h, []string{name}, []string{r.value(name, cf).rocks}); err != nil {
+	for cf := range familyCount {
+		if err := db.setOption(cf, name, r.value(name, cf).rocks); err != nil {
 			db.log.Warn("can't resize the memtables", "component", "storage", "family", familyName(cf), "err", err)
 		}
 	}

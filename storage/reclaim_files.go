@@ -55,7 +55,7 @@ func (db *DB) removeDeadFiles(ctx context.Context) error {
 // onlyCollection returns the collection to which all rows of a file belong, if the file is in the last level. It
 // ignores the SST files of vectors: they are small, and only a compaction accounts their blobs as garbage.
 func onlyCollection(f *grocksdb.LiveFileMetadata) (id uint32, ok bool) {
-	switch slices.Index(familyNames[:], f.ColumnFamilyName) {
+	switch familyOf(f) {
 	case cfDocs, cfListing, cfSnippetMeta, cfText, cfWords:
 	default:
 		return 0, false

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"errors"
+	"strings"
 )
 
 // This file decides how much of the disk an optional rewrite may take, such as a manual compaction or a merge of the
@@ -77,6 +78,9 @@ func (db *DB) compactAbove(ctx context.Context, floor int64, compact func() erro
 	stop()
 	if err != nil && reason != nil { // RocksDB only says that the compaction was paused
 		return reason
+	}
+	if err != nil && strings.Contains(err.Error(), "Compaction too large") { // RocksDB's own check of the room
+		return errNoRoom
 	}
 	return err
 }

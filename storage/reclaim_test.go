@@ -165,7 +165,7 @@ func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
 		})
 		must(t, db.Flush())
 	}
-	must(t, db.compactAll(t.Context(), false))
+	must(t, db.compactAll(t.Context(), waste{}, false))
 	full := db.fileBytes(cfText)
 	rows := func() map[string]string {
 		v, err := db.View()

@@ -49,6 +49,10 @@ type Stats struct {
 	// Pressure is how close RocksDB is to slowing writes: 0 is idle; at 1 and above it
 	// slows or stops them. Writes are refused with rising probability before 1.
 	Pressure float64
+	// Jammed means that the pressure comes from compactions that lack disk space.
+	Jammed bool
+	// MissingBytes is how much more free space Store.Reclaim needs at most, if its last round has found no room.
+	MissingBytes uint64
 	// Families are the statistics of each column family.
 	Families map[string]FamilyStats
 	// Options are the effective options.
@@ -127,6 +131,8 @@ func (db *DB) rocksDBStats() (Stats, error) {
 		BackgroundErrors:    db.property("background-errors"),
 		Snapshots:           db.property("num-snapshots"),
 		OldestSnapshotUnixS: db.property("oldest-snapshot-time"),
+		Jammed:              db.jammed.Load(),
+		MissingBytes:        db.missingBytes.Load(),
 		Families:            make(map[string]FamilyStats, familyCount),
 		Options:             maps.Clone(*db.effective.Load()),
 	}
@@ -165,13 +171,6 @@ const harmlessPressure = 0.5
 // writes: level-0 files, pending compaction or memtables, whichever is closest. fill is how full
 // its active memtable is.
 func (l *limits) pressure(cf int, f FamilyStats, fill float64) float64 {
-	level0 := float64(f.L0Files) / l.l0Slowdown[cf]
-	if float64(f.L0Files) < l.l0Compaction[cf] {
-		// There are too few level-0 files to trigger a compaction. Only further writes can change that, so these files
-		// must never cause writes to be refused.
-		level0 = min(level0, harmlessPressure)
-	}
-	p := max(level0, float64(f.PendingBytes)/l.pendingSoft[cf])
 	// RocksDB stops writes when all memtables are full, and slows them before only if there may be more than three. On a
 	// slow disk a stop takes many seconds, so the last memtable counts as full early. Its rest is left for the writes
 	// that are in flight, and for the small ones that pass under pressure.
@@ -179,7 +178,18 @@ func (l *limits) pressure(cf int, f FamilyStats, fill float64) float64 {
 	if full == l.maxMemtables[cf]-1 {
 		full += min(fill/lastMemtableShare, 1)
 	}
-	return max(p, full/l.maxMemtables[cf])
+	return max(l.compactionPressure(cf, f), full/l.maxMemtables[cf])
+}
+
+// compactionPressure is the part of the pressure that only compactions relieve.
+func (l *limits) compactionPressure(cf int, f FamilyStats) float64 {
+	level0 := float64(f.L0Files) / l.l0Slowdown[cf]
+	if float64(f.L0Files) < l.l0Compaction[cf] {
+		// There are too few level-0 files to trigger a compaction. Only further writes can change that, so these files
+		// must never cause writes to be refused.
+		level0 = min(level0, harmlessPressure)
+	}
+	return max(level0, float64(f.PendingBytes)/l.pendingSoft[cf])
 }
 
 // lastMemtableShare is how full a column family's last memtable is when the pressure reaches 1.

@@ -72,6 +72,8 @@ type GroupOptions struct {
 	Pressure func() (pressure float64, detail string)
 	// Stopped says whether the storage takes no writes at all. It is asked only at a pressure of 1 or more. nil: never.
 	Stopped func() bool
+	// Jammed says whether the pressure comes from compactions that lack disk space. nil: never.
+	Jammed func() bool
 	// Unflushed is how many bytes the group has in memory and must still write to the disk. nil: none.
 	Unflushed func() uint64
 	// Registerer is for the metrics that have the label group; nil registers nothing.
@@ -107,6 +109,7 @@ type Gate struct {
 	disk           Disk
 	pressure       float64
 	pressureDetail string
+	jammed         bool      // the pressure comes from compactions that lack disk space
 	diskRefusedAt  time.Time // when a write was last refused because of this node's disk
 	allowance      allowance
 	stopped        bool // the storage takes no writes, since stoppedAt
@@ -265,6 +268,9 @@ func (g *Gate) refuses(
 			return 1, g.memoryDetail
 		}
 	case contract.StorageStalled:
+		if deletes && g.jammed && !g.stopped { // the compactions wait for the space that this write frees
+			return 0, ""
+		}
 		return min(max((g.pressure-pressureKnee)/(1-pressureKnee), 0), 1), g.pressureDetail
 	}
 	return 0, ""

@@ -20,6 +20,7 @@ func must(tb testing.TB, err error) {
 type gateInputs struct {
 	pressure    float64
 	stopped     bool
+	jammed      bool
 	low         bool
 	free, total uint64
 	pending     uint64
@@ -36,6 +37,7 @@ func newTestGate(o Options) (*Gate, *gateInputs) {
 	g := NewGate(o, GroupOptions{
 		Pressure:  func() (float64, string) { return s.pressure, "L0 has many files" },
 		Stopped:   func() bool { return s.stopped },
+		Jammed:    func() bool { return s.jammed },
 		Unflushed: func() uint64 { return s.pending },
 		ApplyGap:  func() uint64 { return s.gap },
 	})
@@ -82,6 +84,33 @@ func TestPressureRefusesTheBusyOwnerFirst(t *testing.T) {
 		t.Errorf("the busy owner: %q", got)
 	}
 	must(t, g.AcquireFor("other", 1000, false))
+}
+
+func TestDeletionsPassOnlyThePressureOfAJam(t *testing.T) {
+	for _, jammed := range []bool{false, true} {
+		g, s := newTestGate(defaults())
+		s.pressure, s.jammed = 1.5, jammed
+		g.poll(time.Now())
+		if err := g.Acquire(1<<20, true); (err == nil) != jammed {
+			t.Errorf("jammed: %v, a deletion: %v", jammed, err)
+		}
+		if got := reasonOf(g.Acquire(1<<20, false)); got != contract.StorageStalled {
+			t.Errorf("jammed: %v, another write: %q", jammed, got)
+		}
+	}
+}
+
+func TestAnIdleNodeWatchesADiskNearItsMark(t *testing.T) {
+	o := defaults()
+	o.DiskLowBytes = 4000
+	g, s := newTestGate(o)
+	for free, want := range map[uint64]bool{16_000: false, 15_999: true, 100: true} {
+		s.free = free
+		g.poll(time.Now())
+		if g.isStrained() != want {
+			t.Errorf("with %d bytes free, the disk is watched: %v", free, !want)
+		}
+	}
 }
 
 func TestWritesInFlightAreLimited(t *testing.T) {

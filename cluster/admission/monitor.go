@@ -119,12 +119,14 @@ func (g *Gate) poll(now time.Time) {
 		pressure, pressureDetail = g.group.Pressure()
 	}
 	stopped := pressure >= 1 && g.group.Stopped != nil && g.group.Stopped()
+	jammed := pressure > pressureKnee && g.group.Jammed != nil && g.group.Jammed()
 	g.pollDisk(0)
 	g.pollMemory()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pressure = pressure
 	g.pressureDetail = pressureDetail
+	g.jammed = jammed
 	g.noteStop(stopped, now)
 	g.allowance.renew(now)
 	// The rate of finished writes is an exponential moving average over about drainWindow.

@@ -171,6 +171,9 @@ type StorageStatus struct {
 	Options          map[string]OptionValue `json:"options,omitempty"`
 	// Reindexing is the number of collections whose text index the node is rebuilding.
 	Reindexing uint64 `json:"reindexing,omitempty"`
+	// MissingBytes is how much more free disk space the node needs, at most, to compact its files. It is 0 unless a
+	// compaction has found no room.
+	MissingBytes uint64 `json:"compaction_missing_bytes,omitempty"`
 	// WithoutFilterIndex names the collections whose filters read documents, because their index doesn't fit into
 	// memory.
 	WithoutFilterIndex []string `json:"without_filter_index,omitempty"`

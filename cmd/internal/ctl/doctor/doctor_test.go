@@ -376,3 +376,11 @@ func TestLagIsJudgedInSecondsAndASlowDiskIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestACompactionWithoutRoomIsReported(t *testing.T) {
+	status := &wire.Status{Leader: "n1", Nodes: []wire.NodeStatus{{ID: "n1", Reachable: true}}}
+	status.Nodes[0].Storage.MissingBytes = 48 << 20
+	if got := find(t, Nodes(status), "compaction", "n1"); got.Verdict != Warn || !strings.Contains(got.Advice, "48") {
+		t.Errorf("%+v", got)
+	}
+}

@@ -169,6 +169,9 @@ func collectStats(send sender, s *storage.Stats) {
 	send.gauge("snipdb_storage_background_errors",
 		"Errors of RocksDB's background work since the start, plus 1 while a read keeps failing.",
 		float64(s.BackgroundErrors))
+	send.gauge("snipdb_storage_compaction_missing_bytes",
+		"Free disk space that the node lacks to compact its files; 0 unless a compaction has found no room.",
+		float64(s.MissingBytes))
 	send.gauge("snipdb_storage_open_views", "Open read views.", float64(s.Snapshots))
 	send.gauge("snipdb_storage_oldest_view_timestamp_seconds",
 		"Unix time at which the oldest open view was made; 0 for none.",

@@ -88,6 +88,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		VerifyState:  s.verifyState,
 		Pressure:     s.writePressure,
 		Stopped:      s.writesStopped,
+		Jammed:       s.compactionsJammed,
 		Unflushed:    s.store.Unflushed,
 		StaleBytes:   s.staleBytes,
 		LogDiskFree:  s.dir.SeparateLogDisk(),
@@ -222,14 +223,23 @@ func (s *server) writePressure() (pressure float64, detail string) {
 		// The store is closing or broken. Both are handled elsewhere.
 		return 0, err.Error()
 	}
+	if stats.Jammed {
+		return stats.Pressure, "the data disk has no room for compactions: free space, or delete data"
+	}
 	return stats.Pressure, fmt.Sprintf("stall %s, %d files in L0, %d bytes to compact, %d immutable memtables",
 		stats.Stall, stats.L0Files, stats.PendingBytes, stats.ImmutableMemtables)
 }
 
 // writesStopped reports whether RocksDB has stopped all writes.
 func (s *server) writesStopped() bool {
-	stats, err := s.store.Stats()
+	stats, err := s.store.RocksDBStats()
 	return err == nil && stats.WriteStopped
+}
+
+// compactionsJammed reports whether RocksDB's compactions have fallen behind for lack of disk space.
+func (s *server) compactionsJammed() bool {
+	stats, err := s.store.RocksDBStats()
+	return err == nil && stats.Jammed
 }
 
 func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err error) {
@@ -247,6 +257,7 @@ func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err
 		LiveSSTBytes:     stats.LiveSSTBytes,
 		BackgroundErrors: stats.BackgroundErrors,
 		Reindexing:       stats.Reindexing,
+		MissingBytes:     stats.MissingBytes,
 		Options:          map[string]wire.OptionValue{},
 	}
 	for name, option := range stats.Options {

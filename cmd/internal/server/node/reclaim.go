@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage"
 )
 
 const (
@@ -14,6 +15,10 @@ const (
 	reclaimInterval = 10 * time.Second
 	// maxReclaimBackoff bounds the exponential backoff after attempts that have freed nothing.
 	maxReclaimBackoff = time.Hour
+	// leastGain is the fewest bytes that an attempt must gain, or it counts as vain. Every flush moves a few.
+	leastGain = 1 << 20
+	// The backoff ends when the waste or the free space has grown by one part in noticeableShare of the disk's mark.
+	noticeableShare = 16
 	// refusalMemory is how long reclaiming stays urgent after a write was refused for lack of space.
 	refusalMemory = time.Minute
 )
@@ -33,47 +38,74 @@ func (s *server) startUpkeep() (stop func()) {
 
 // keepReclaiming returns the space of deleted data to the file system, until ctx ends.
 func (s *server) keepReclaiming(ctx context.Context) {
-	for pause := reclaimInterval; s.awaitReclaim(ctx, pause); {
+	backoff := reclaimInterval
+	// seen is from before the last attempt, so that a deletion during that attempt counts as a change.
+	var seen prospects
+	for pause := reclaimInterval; contract.Pause(ctx, pause); {
 		begun := time.Now()
-		tried, freed := s.reclaim(ctx)
+		tried, achieved := s.reclaim(ctx)
+		pause = reclaimInterval
 		switch {
 		case !tried:
-			pause = reclaimInterval
-		case freed: // pause as long as the compaction took, so that it runs at most half of the time
+			backoff = reclaimInterval
+			seen = prospects{}
+		case achieved: // pause as long as the compaction took, so that it runs at most half of the time
+			backoff = reclaimInterval
+			seen = prospects{}
 			pause = max(reclaimInterval, time.Since(begun))
-		default: // the attempt was in vain, and the next one may well be too
-			pause = max(min(2*pause, maxReclaimBackoff), time.Since(begun))
+		default: // the attempt was in vain, and so is the next one unless something changes
+			backoff = min(2*backoff, maxReclaimBackoff)
+			seen = awaitBetterProspects(ctx, max(backoff, time.Since(begun)), seen, s.prospects)
+			pause = 0
 		}
 	}
 }
 
-// awaitReclaim waits until the next attempt to reclaim space, and returns false if ctx ends first. The pause ends early
-// when the node begins to refuse writes for lack of space. Compactions may then use the disk's reserve too, so they may
-// succeed where the last attempt had no room.
-func (s *server) awaitReclaim(ctx context.Context, pause time.Duration) bool {
-	neededSpace := s.needsSpace()
-	for ; pause > 0; pause -= reclaimInterval {
-		if !contract.Pause(ctx, min(pause, reclaimInterval)) {
-			return false
-		}
-		if !neededSpace && s.needsSpace() {
+// prospects decide whether an attempt to reclaim space can achieve anything.
+type prospects struct {
+	storage.ReclaimOutlook
+	// needsSpace lets compactions use the disk's reserve too.
+	needsSpace bool
+}
+
+func (s *server) prospects() prospects {
+	outlook, _ := s.store.ReclaimOutlook() // the next attempt reports an error
+	return prospects{outlook, s.needsSpace()}
+}
+
+// betterThan reports whether an attempt may succeed although one with the earlier prospects was in vain.
+func (p prospects) betterThan(earlier prospects) bool {
+	noticeable := max(p.Mark/noticeableShare, leastGain)
+	return p.Wanted || p.needsSpace && !earlier.needsSpace ||
+		p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)
+}
+
+// awaitBetterProspects waits until the prospects are better than the earlier ones, the timeout has passed, or ctx ends.
+// It returns the last prospects that it has seen.
+func awaitBetterProspects(
+	ctx context.Context, timeout time.Duration, earlier prospects, current func() prospects,
+) prospects {
+	last := earlier
+	for ; timeout > 0 && contract.Pause(ctx, reclaimInterval); timeout -= reclaimInterval {
+		last = current()
+		if last.betterThan(earlier) {
 			break
 		}
 	}
-	return true
+	return last
 }
 
 func (s *server) needsSpace() bool { return s.group.NeedsSpace(time.Now().Add(-refusalMemory)) }
 
 // reclaim compacts the database if it holds enough deleted data. It then takes a new snapshot, because the old
-// snapshot's hard links would keep the replaced files on the disk.
-func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
-	size := func() (data, snapshot uint64) {
-		stats, _ := s.store.RocksDBStats()
+// snapshot's hard links would keep the replaced files on the disk. achieved says that it has freed space, or come closer
+// to that.
+func (s *server) reclaim(ctx context.Context) (tried, achieved bool) {
+	size := func() (backlog, snapshot uint64) {
 		newest, _, _ := s.snapshots.Newest()
-		return stats.DataBytes(), uint64(newest.Size)
+		return s.store.Backlog(), uint64(newest.Size)
 	}
-	data, snapshot := size()
+	backlog, snapshot := size()
 	// Don't reclaim while the node installs a snapshot from the leader. Until that snapshot has replaced the database,
 	// its files would look like wasted space.
 	if s.group.LocalStatus().Restoring {
@@ -93,6 +125,6 @@ func (s *server) reclaim(ctx context.Context) (tried, freed bool) {
 	if err != nil && ctx.Err() == nil {
 		s.log.Warn("reclaiming the space of deleted data failed; it will be retried", "error", err)
 	}
-	dataNow, snapshotNow := size()
-	return tried, dataNow < data || snapshotNow < snapshot
+	backlogNow, snapshotNow := size()
+	return tried, backlogNow+leastGain <= backlog || snapshotNow+leastGain <= snapshot
 }

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/snipdb/snipdb/storage"
+)
+
+func TestBetterProspectsEndTheLongestBackoff(t *testing.T) {
+	const mib = 1 << 20
+	const changeAt = 30*time.Minute + time.Second
+	earlier := prospects{ReclaimOutlook: storage.ReclaimOutlook{Waste: 100 * mib, Left: 40 * mib, Mark: 64 * mib}}
+	for name, row := range map[string]struct {
+		change func(p *prospects)
+		ends   bool
+	}{
+		"a deletion":        {func(p *prospects) { p.Waste += 5 * mib }, true},
+		"more free space":   {func(p *prospects) { p.Left += 5 * mib }, true},
+		"a refused purge":   {func(p *prospects) { p.Wanted = true }, true},
+		"a refused write":   {func(p *prospects) { p.needsSpace = true }, true},
+		"a truncated log":   {func(p *prospects) { p.Left += mib }, false},
+		"less free space":   {func(p *prospects) { p.Left -= 30 * mib }, false},
+		"an expired record": {func(p *prospects) { p.Waste += 1000 }, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			awaitBetterProspects(t.Context(), maxReclaimBackoff, earlier, func() prospects {
+				now := earlier
+				if time.Since(began) >= changeAt {
+					row.change(&now)
+				}
+				return now
+			})
+			waited := time.Since(began)
+			if row.ends && (waited < changeAt || waited > changeAt+10*time.Second) || !row.ends && waited != time.Hour {
+				t.Errorf("with %s, the backoff took %v", name, waited)
+			}
+		})
+	}
+}

@@ -1,0 +1,83 @@
+package storage
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// rocksOption returns the value that RocksDB has now for an option of a column family, from its newest OPTIONS file.
+func rocksOption(t *testing.T, db *DB, cf int, name string) string {
+	t.Helper()
+	paths, err := matching(db.dir, `^OPTIONS-\d+$`)
+	must(t, err)
+	text, err := os.ReadFile(slices.Max(paths))
+	must(t, err)
+	pattern := fmt.Sprintf(`(?s)\[CFOptions "%s"\].*?\s%s=(\w+)`, familyNames[cf], name)
+	return string(regexp.MustCompile(pattern).FindSubmatch(text)[1])
+}
+
+// jammable returns options with which five flushes without room stop the writes.
+func jammable() Options {
+	o := small()
+	o.Overrides = map[string]string{
+		"level0_file_num_compaction_trigger": "2", "level0_slowdown_writes_trigger": "4",
+		"level0_stop_writes_trigger": "5",
+	}
+	return o
+}
+
+//test:long
+func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
+	t.Parallel() // it mostly waits for the watcher
+	dir := t.TempDir()
+	shared := newShared(t, jammable())
+	shared.SetRoom(0)
+	db, err := Open(dir, jammable(), shared)
+	must(t, err)
+	jammed := func() bool {
+		stats, err := db.Stats()
+		must(t, err)
+		return stats.Jammed
+	}
+	snapshots := t.TempDir()
+	for i := range 8 {
+		putSystem(t, db, "k", fmt.Sprint(i))
+		must(t, db.Checkpoint(filepath.Join(snapshots, fmt.Sprint(i))))
+	}
+	eventually(t, "the jam is reported", jammed)
+	must(t, db.Close())
+
+	shared.SetRoom(0)
+	db, err = Open(dir, jammable(), shared)
+	must(t, err)
+	t.Cleanup(func() { must(t, db.Close()) })
+	putSystem(t, db, "k", "after a start with more files than stop the writes")
+
+	shared.SetRoom(gib)
+	eventually(t, "the stalls are back", func() bool {
+		return !jammed() && !db.isBehind(cfMeta) && rocksOption(t, db, cfMeta, "level0_stop_writes_trigger") == "5"
+	})
+}
+
+// Compactions that follow each other must not all count on the space of inputs that a snapshot keeps.
+//
+//test:long
+func TestAFileThatASnapshotKeepsGivesCompactionsNoRoom(t *testing.T) {
+	t.Parallel() // RocksDB waits for a second after each refusal
+	for _, linked := range []bool{false, true} {
+		w := newWasteful(t, t.TempDir())
+		if linked {
+			must(t, w.db.Checkpoint(filepath.Join(t.TempDir(), "snapshot")))
+		}
+		w.db.shared.SetRoom(w.db.fileBytes(cfDocs) + mib)
+		must(t, w.db.compactFamily(cfDocs, 1))
+		eventually(t, "the inputs are deleted", func() bool { return w.db.property("num-running-compactions") == 0 })
+		if err := w.db.compactFamily(cfDocs, 1); (err != nil) != linked {
+			t.Errorf("with a snapshot: %v, a second compaction in the same room: %v", linked, err)
+		}
+	}
+}

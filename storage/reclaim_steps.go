@@ -1,0 +1,197 @@
+package storage
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/linxGnu/grocksdb"
+)
+
+// This file fits a manual compaction into little room. RocksDB divides such a compaction into steps, each of which merges
+// some files of one level into the next. A finished step stays, also if a later one is cancelled.
+
+const (
+	// stepsPerRound is how many steps should fit into the room, so that little is lost with the one that is cancelled.
+	stepsPerRound = 4
+	// usualStepFiles is RocksDB's default for the input of a step, in files of target_file_size_base.
+	usualStepFiles = 25
+	// cleanupTimeout bounds the wait for RocksDB to delete the output of a cancelled step.
+	cleanupTimeout = time.Second
+	// handoverTimeout bounds the wait for RocksDB's own compactions to end, before Reclaim compacts alone.
+	handoverTimeout = time.Minute
+	// leastRelief is the smallest gain of free space that ends a compaction without RocksDB's own.
+	leastRelief = 64 * mib
+)
+
+// lackOfRoom is errNoRoom with the most free space that is missing for the next step.
+type lackOfRoom struct{ bytes int64 }
+
+func (e *lackOfRoom) Error() string {
+	return fmt.Sprintf("%v: free up to %d MiB more on the disk, or enlarge it", errNoRoom, e.bytes/mib+1)
+}
+
+func (e *lackOfRoom) Unwrap() error { return errNoRoom }
+
+// compactInSteps compacts the column families in the given order, in steps that fit above the floor.
+func (db *DB) compactInSteps(ctx context.Context, families []int, floor int64) error {
+	var first error
+	for _, cf := range families { // also after an error: a smaller family may still fit
+		room := db.roomAbove(floor)
+		err := db.withStepsOf(cf, room/stepsPerRound, func() error {
+			return db.compactAbove(ctx, floor, func() error {
+				if cf == cfVectors {
+					return db.compactVectors(floor)
+				}
+				return db.compactFamily(cf, 0)
+			})
+		})
+		if errors.Is(err, errNoRoom) {
+			// roomAbove keeps up to a quarter of new space back.
+			err = &lackOfRoom{bytes: max(db.largestStep(cf)-room, mib) * 4 / 3}
+			db.awaitRest(ctx, cleanupTimeout, func() bool { return db.leftBytes() > floor })
+		}
+		if first == nil {
+			first = err
+		}
+	}
+	return first
+}
+
+// withStepsOf limits the input of a family's compactions while compact runs. The limit also makes RocksDB cut each file
+// that it writes, so that the step which takes that file on overlaps no more. A step has at least one file, and all files
+// that this one overlaps in the next level.
+func (db *DB) withStepsOf(cf int, bytes int64, compact func() error) error {
+	const name = "max_compaction_bytes"
+	usual := usualStepFiles * int64(db.configured.value("target_file_size_base", cf).num)
+	if bytes >= usual || bytes <= 0 { // without any room, compact does nothing
+		return compact()
+	}
+	err := db.setOption(cf, name, strconv.FormatInt(bytes, 10))
+	if err == nil {
+		err = compact()
+	}
+	return errors.Join(err, db.setOption(cf, name, strconv.FormatInt(usual, 10)))
+}
+
+// compactAlone runs manual compactions without RocksDB's check of the room, which demands room for a step's whole input,
+// even if all of it is deleted. compact must watch the free space itself. Nothing would watch RocksDB's own compactions,
+// so they are off meanwhile. Both come back before compactAlone returns, so it is only for a node that refuses writes.
+func (db *DB) compactAlone(ctx context.Context, compact func() error) (err error) {
+	db.compactsAlone.Store(true)
+	defer func() {
+		db.shared.suspendRoom(false)
+		err = errors.Join(err, db.setAutoCompactions(true))
+		db.compactsAlone.Store(false)
+	}()
+	if err := db.setAutoCompactions(false); err != nil {
+		return err
+	}
+	// A running compaction has been promised the same room.
+	if !db.awaitRest(ctx, handoverTimeout, func() bool { return false }) {
+		return ctx.Err() // it is at work, and the next round may find it done
+	}
+	db.shared.suspendRoom(true)
+	// With much more space, as on an enlarged disk, the round could take long, and writes need RocksDB's compactions.
+	plenty := db.leftBytes() + max(db.opts.DiskLowBytes, leastRelief)
+	relieved := false
+	stop := db.watchCompaction(func() bool {
+		relieved = db.leftBytes() > plenty
+		return !relieved
+	})
+	err = compact()
+	stop()
+	if relieved {
+		return ctx.Err()
+	}
+	return err
+}
+
+func (db *DB) setAutoCompactions(on bool) (err error) {
+	for cf := range familyCount {
+		err = errors.Join(err, db.setOption(cf, "disable_auto_compactions", strconv.FormatBool(!on)))
+	}
+	return err
+}
+
+// setOption changes one of RocksDB's options of a column family.
+func (db *DB) setOption(cf int, name, value string) error {
+	return db.n.db.SetOptionsCF(db.n.families[cf].h, []string{name}, []string{value})
+}
+
+// awaitRest waits until no compaction runs, or until enough returns true. It returns false if the time is up before.
+func (db *DB) awaitRest(ctx context.Context, timeout time.Duration, enough func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for db.property("num-running-compactions") > 0 && !enough() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(watchInterval):
+		}
+	}
+	return true
+}
+
+// backlog returns the bytes of all files, and counts a table file once more for each level that it has yet to descend.
+func (db *DB) backlog() uint64 {
+	sum := db.allFileBytes()
+	for _, f := range db.n.db.GetLiveFilesMetaData() {
+		sum += uint64(f.Size) * uint64(lastLevel-f.Level)
+	}
+	return sum
+}
+
+// largestStep returns the input of the largest step that a family's compaction can't divide. No step writes more.
+func (db *DB) largestStep(cf int) (largest int64) {
+	levels := make([][]grocksdb.LiveFileMetadata, Levels)
+	for _, f := range db.n.db.GetLiveFilesMetaData() {
+		if familyOf(&f) == cf {
+			levels[f.Level] = append(levels[f.Level], f)
+		}
+	}
+	levels = slices.DeleteFunc(levels, func(files []grocksdb.LiveFileMetadata) bool { return len(files) == 0 })
+	for i, files := range levels {
+		var next []grocksdb.LiveFileMetadata
+		if i+1 < len(levels) {
+			next = levels[i+1]
+		}
+		if files[0].Level == 0 { // its files overlap, so they go together
+			largest = stepBytes(files, next)
+			continue
+		}
+		for f := range files {
+			largest = max(largest, stepBytes(files[f:f+1], next))
+		}
+	}
+	if cf == cfVectors { // the oldest blob file is rewritten with all tables
+		if blobs := db.liveBlobBytes(); len(blobs) > 0 {
+			largest = max(largest, blobs[0]+int64(db.familyProperty(cf, "live-sst-files-size")))
+		}
+	}
+	return largest
+}
+
+// stepBytes returns the size of some files, and of the files of the next level that overlap their range of keys.
+func stepBytes(files, next []grocksdb.LiveFileMetadata) (sum int64) {
+	lo, hi := files[0].SmallestKey, files[0].LargestKey
+	for _, f := range files {
+		sum += f.Size
+		if bytes.Compare(f.SmallestKey, lo) < 0 {
+			lo = f.SmallestKey
+		}
+		if bytes.Compare(f.LargestKey, hi) > 0 {
+			hi = f.LargestKey
+		}
+	}
+	for _, f := range next {
+		if bytes.Compare(f.LargestKey, lo) >= 0 && bytes.Compare(f.SmallestKey, hi) <= 0 {
+			sum += f.Size
+		}
+	}
+	return sum
+}

@@ -1,0 +1,213 @@
+package storage
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// wasteful is a store whose last level has 16 MiB of documents, in files of 256 KiB.
+type wasteful struct {
+	*Store
+	t    *testing.T
+	db   *DB
+	coll *snippet.Collection
+	docs []*snippet.Document
+	// snapshot is a checkpoint that keeps replaced files on the disk, as the Raft snapshot does.
+	snapshot string
+}
+
+func newWasteful(t *testing.T, disk string) *wasteful {
+	o := small()
+	o.Overrides = map[string]string{
+		"target_file_size_base": "256KiB", "max_bytes_for_level_base": "512KiB",
+		"compression": "none", "bottommost_compression": "none",
+	}
+	w := &wasteful{Store: openStore(t, filepath.Join(disk, "state"), o), t: t, snapshot: filepath.Join(disk, "snapshot")}
+	db, release := w.DB()
+	t.Cleanup(release)
+	db.stopCompacting()
+	db.limits.leastWaste = mib
+	w.db = db
+	commit(t, db, func(b *Batch) { w.coll = newCollection(t, b, "c") })
+	w.add("d", 1024, 16*kib)
+	return w
+}
+
+// add stores documents with that many bytes of metadata each, and compacts them into the last level.
+func (w *wasteful) add(prefix string, documents, bytes int) {
+	random := rand.NewChaCha8([32]byte{})
+	commit(w.t, w.db, func(b *Batch) {
+		for i := range documents {
+			noise := make([]byte, bytes/2)
+			_, _ = random.Read(noise)
+			w.coll.LastOrdinal++
+			d := &snippet.Document{ID: fmt.Sprintf("%s%05d", prefix, i), Ordinal: w.coll.LastOrdinal}
+			d.Metadata = []byte(`{"noise":"` + hex.EncodeToString(noise) + `"}`)
+			must(w.t, b.PutDocument(w.coll.ID, d, nil))
+			w.docs = append(w.docs, d)
+		}
+		w.coll.Documents += uint64(documents)
+		must(w.t, b.PutCollection(w.coll))
+	})
+	must(w.t, w.db.Flush())
+	for cf := range familyCount {
+		must(w.t, w.db.compactFamily(cf, 0))
+	}
+	must(w.t, w.db.compactFamily(cfDocs, 1)) // a flushed file has moved down without being cut
+	eventually(w.t, "RocksDB rests", func() bool { return w.db.property("num-running-compactions") == 0 })
+}
+
+func (w *wasteful) deleteIf(condition func(i int) bool) {
+	commit(w.t, w.db, func(b *Batch) {
+		for i, d := range w.docs {
+			if condition(i) {
+				must(w.t, b.DeleteDocument(w.coll.ID, d))
+				w.coll.Documents--
+			}
+		}
+		must(w.t, b.PutCollection(w.coll))
+	})
+}
+
+// takeSnapshot replaces the snapshot, and gives the compactions their room, as a node does after each round.
+func (w *wasteful) takeSnapshot() {
+	must(w.t, os.RemoveAll(w.snapshot))
+	must(w.t, w.db.Checkpoint(w.snapshot))
+	w.db.shared.SetRoom(uint64(max(w.db.leftBytes()-w.db.emergencyFloor(), 0)))
+}
+
+// makeLow sets the mark so high that compactions have that much room above the emergency floor.
+func (w *wasteful) makeLow(room int64) {
+	if w.db.opts.DiskLowBytes == 0 {
+		w.takeSnapshot() // the flush changes the free space
+	}
+	w.db.opts.DiskLowBytes = 2 * (w.db.leftBytes() - room)
+	w.takeSnapshot()
+}
+
+// checkUsualCompactions checks that a round has left nothing of its settings behind.
+func (w *wasteful) checkUsualCompactions() {
+	w.t.Helper()
+	for cf := range familyCount {
+		off := rocksOption(w.t, w.db, cf, "disable_auto_compactions")
+		step := rocksOption(w.t, w.db, cf, "max_compaction_bytes")
+		if off != "false" || step != fmt.Sprint(usualStepFiles*256*kib) || w.db.shared.roomSuspended {
+			w.t.Errorf("%s: compactions off: %s, steps of %s bytes, no limit on the room: %v",
+				familyName(cf), off, step, w.db.shared.roomSuspended)
+		}
+	}
+}
+
+//test:long
+func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
+	t.Parallel()
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	full := w.db.fileBytes(cfDocs)
+	w.makeLow(3 * mib)
+	w.deleteIf(func(i int) bool { return i%2 == 0 })
+	for round := 1; w.db.fileBytes(cfDocs) > full*6/10; round++ {
+		if _, err := w.ReclaimUrgently(t.Context(), 0); round == 10 {
+			t.Fatalf("%d of %d bytes are left: %v", w.db.fileBytes(cfDocs), full, err)
+		}
+		w.checkUsualCompactions()
+		w.takeSnapshot()
+	}
+	// The rest of the waste goes with the next round, and then there is no reason for another.
+	_, err := w.ReclaimUrgently(t.Context(), 0)
+	must(t, err)
+	if again, err := w.ReclaimUrgently(t.Context(), 0); again || err != nil {
+		t.Errorf("with nothing to free: %v, %v", again, err)
+	}
+}
+
+func TestARoundWithoutRoomSaysWhatIsMissing(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	w.makeLow(-mib)
+	w.deleteIf(func(i int) bool { return i%2 == 0 })
+	w.takeSnapshot()
+	_, err := w.ReclaimUrgently(t.Context(), 0)
+	stats, _ := w.Stats()
+	if !errors.Is(err, errNoRoom) || !strings.Contains(err.Error(), "MiB more") || stats.MissingBytes == 0 {
+		t.Fatalf("%v, and %d bytes are missing", err, stats.MissingBytes)
+	}
+	w.makeLow(int64(stats.MissingBytes) - mib)
+	_, err = w.ReclaimUrgently(t.Context(), 0)
+	if stats, _ = w.Stats(); err != nil || stats.MissingBytes != 0 {
+		t.Errorf("with that much more space: %v, and %d bytes are missing", err, stats.MissingBytes)
+	}
+}
+
+func TestRocksDBGetsItsCompactionsBack(t *testing.T) {
+	w := newWasteful(t, t.TempDir())
+	failure := errors.New("any failure")
+	for name, compact := range map[string]func(cancel func()) error{
+		"an error":       func(func()) error { return failure },
+		"a cancellation": func(cancel func()) error { cancel(); return failure },
+		"a restored snapshot": func(func()) error {
+			other, err := Open(t.TempDir(), small(), w.db.shared)
+			must(t, err)
+			if w.db.shared.roomSuspended {
+				t.Error("the compactions of another database have no limit")
+			}
+			return errors.Join(other.Close(), failure)
+		},
+	} {
+		ctx, cancel := context.WithCancel(t.Context())
+		err := w.db.compactAlone(ctx, func() error {
+			if rocksOption(t, w.db, cfDocs, "disable_auto_compactions") != "true" || !w.db.shared.roomSuspended {
+				t.Errorf("before %s, RocksDB has its compactions or their limit", name)
+			}
+			return w.db.withStepsOf(cfDocs, kib, func() error { return compact(cancel) })
+		})
+		cancel()
+		if !errors.Is(err, failure) {
+			t.Errorf("%s: %v", name, err)
+		}
+		w.checkUsualCompactions()
+	}
+}
+
+func TestAFewLargeDocumentsCountByTheirBytes(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	w.add("note", 60_000, 2)
+	w.makeLow(32 * mib)
+	outlook, err := w.ReclaimOutlook()
+	if err != nil || outlook.Waste != 0 {
+		t.Errorf("without deletions: %+v, %v", outlook, err)
+	}
+	w.deleteIf(func(i int) bool { return i < 512 }) // less than 1 % of the rows
+	outlook, err = w.ReclaimOutlook()
+	if err != nil || outlook.Waste < 6*mib || outlook.Waste > 10*mib {
+		t.Errorf("after deleting 8 MiB: %+v, %v", outlook, err)
+	}
+}
+
+func TestAPurgeWithoutRoomGetsAnOrdinaryCompaction(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	w.add("note", 60_000, 2)
+	w.deleteIf(func(i int) bool { return i < 1024 })
+	full := w.db.fileBytes(cfDocs)
+	if again, err := w.Reclaim(t.Context(), 0); again || err != nil {
+		t.Fatalf("so few rows are compacted on a roomy disk: %v, %v", again, err)
+	}
+	if err := (&purge{DB: w.db}).checkRoom(gib); err == nil || !strings.Contains(err.Error(), "purge again") {
+		t.Fatalf("the purge: %v", err)
+	}
+	for _, want := range []bool{true, false} {
+		if again, err := w.Reclaim(t.Context(), 0); again != want || err != nil {
+			t.Errorf("%v, %v, want %v", again, err, want)
+		}
+	}
+	if left := w.db.fileBytes(cfDocs); left > full-15*mib {
+		t.Errorf("%d of %d bytes are left", left, full)
+	}
+}
