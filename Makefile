@@ -376,8 +376,9 @@ illness: setup ## make one node at a time ill, while no call may fail; DURATION 
 		SNIPDB_CHAOS_WORKFLOWS=$(WORKFLOWS) \
 		go test $(GOFLAGS_ALL) -count 1 -timeout 24h -v -run '^TestOneIllNode$$' $(HARNESSES)/chaos
 
-disk: setup ## fill up disks; RUNS; needs root
-	go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 60m -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
+disk: setup ## fill up disks; RUNS, DISKS="700 700 700" (MiB), PROFILE=small; needs root
+	SNIPDB_DISK_SIZES='$(or $(DISKS),700 700 700)' SNIPDB_DISK_PROFILE=$(PROFILE) \
+		go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 3h -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
 
 crash-matrix: setup ## kill a node at each failpoint; POINT=regexp, PART=2/5, SEED
 	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(RANDOM_SEED) SNIPDB_CRASH_PART=$(PART) \
