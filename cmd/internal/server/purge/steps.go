@@ -171,20 +171,38 @@ func (r *Runner) scrubIDIndex(ctx context.Context, move uint64, find fsm.Finder)
 func (r *Runner) scan(
 	ctx context.Context, page func(ctx context.Context, v *fsm.View, after []byte) (*command.Purge, []byte, error),
 ) error {
-	var cursor []byte
-	return repeat(ctx, func(ctx context.Context) (more bool, err error) {
+	read := func(ctx context.Context, after []byte) (*command.Purge, []byte, error) {
 		v, err := r.o.FSM.View(ctx, 0)
 		if err != nil {
-			return false, err
+			return nil, nil, err
 		}
-		purge, next, err := page(ctx, v, cursor)
-		v.Close()
+		defer v.Close()
+		return page(ctx, v, after)
+	}
+	return proposePages(ctx, read, r.propose)
+}
+
+// proposePages proposes the command of each page, until read returns no next cursor.
+func proposePages(
+	ctx context.Context,
+	read func(ctx context.Context, after []byte) (_ *command.Purge, next []byte, err error),
+	propose func(context.Context, *command.Command) (*command.Result, error),
+) error {
+	var cursor []byte
+	return repeat(ctx, func(ctx context.Context) (more bool, err error) {
+		purge, next, err := read(ctx, cursor)
 		if err != nil {
 			return false, err
 		}
 		if len(purge.GetResults())+len(purge.GetIdEntries()) > 0 {
-			if _, err := r.propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: purge}}); err != nil {
+			result, err := propose(ctx, &command.Command{Op: &command.Command_Purge{Purge: purge}})
+			if err != nil {
 				return false, err
+			}
+			// The command skips a stored result that has changed since it was read. If the leader has trimmed it, it
+			// still has its id and owner.
+			if int(result.GetUpdated()) < len(purge.GetResults()) {
+				return true, nil
 			}
 		}
 		// The cursor moves only after success, so a retry reads the same page again.
