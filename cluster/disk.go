@@ -43,6 +43,7 @@ type diskRole struct {
 	leadership *leadership
 	proposals  *proposals
 	gate       *admission.Gate
+	admission  admission.Options
 	disk       *timedStore
 	timers     *timers
 
@@ -90,8 +91,8 @@ func (d *diskRole) waitWhileIdle(ctx context.Context, index uint64) {
 	d.replica.waitForEntry(ctx, index)
 }
 
-// look asks the voters about their disks, tells the gate, and hands over if this node's disk is low or
-// slow. It reports whether a voter's disk is full.
+// look asks the voters about their disks, tells the gate and the trimming of stored results, and hands over if this
+// node's disk is low or slow. It reports whether a voter's disk is full.
 func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull bool) {
 	others := d.replica.otherVoters()
 	// Read this node's times first. If they include a stall of all disks, the voters' times then include it too.
@@ -114,6 +115,7 @@ func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull
 	count(d.gate.Disk().Full)
 	voters := len(others) + 1
 	d.gate.SetVoters(full > 0 && room < voters/2+1, canLead)
+	d.leadership.setResultLimit(resultLimit(d.admission, isLow, progress))
 	if successor := fasterLeader(syncs, others, progress); successor != nil && !isLow {
 		d.handOverToFaster(ctx, *successor, now)
 	} else {

@@ -119,6 +119,8 @@ func (m *machine) execute(l *raft.Log, c *command.Command) *command.Result {
 		delete(m.s.Members, op.RemoveMember.GetNodeId())
 	case *command.Command_RemoveTombstones:
 		res.More = op.RemoveTombstones.GetBeforeMs() == endlessTombstones
+	case *command.Command_Purge:
+		res.Updated = uint32(len(op.Purge.GetResults()))
 	case *command.Command_Mutation:
 		if op.Mutation.GetCollection() == lockedCollection {
 			res.Outcome = command.Outcome_WRITE_CONFLICT

@@ -91,6 +91,8 @@ type progressResponse struct {
 	// DiskLow means that the node must not lead, DiskFull that it accepts no entries.
 	DiskLow  bool `json:"disk_low,omitempty"`
 	DiskFull bool `json:"disk_full,omitempty"`
+	// DiskBytes is the size of the data disk. It is 0 if that is unknown, or the node runs an older release.
+	DiskBytes uint64 `json:"disk_bytes,omitempty"`
 	// Level is the highest format level that the node knows.
 	Level uint32 `json:"level"`
 	// Readers says how much of the log the node's backups need.

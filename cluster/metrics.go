@@ -31,6 +31,7 @@ type metrics struct {
 	snapshots      *prometheus.CounterVec   // by result
 	appendsRefused prometheus.Counter
 	diskTransfers  prometheus.Counter
+	trimmedResults prometheus.Counter
 }
 
 // The values of the labels.
@@ -84,6 +85,8 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			"Requests with entries of the leader that this node refused because its disk is nearly full."),
 		diskTransfers: counter("disk_hand_overs_total",
 			"How often this node, as leader, gave the leadership away because its disk was low or slow."),
+		trimmedResults: counter("trimmed_responses_total",
+			"Stored responses that this node, as leader, trimmed because they took too much of a voter's disk."),
 	}
 	m.showAll()
 	return m

@@ -178,6 +178,9 @@ type Parts struct {
 	// Expired returns a command that deletes documents that have expired by ms (Unix milliseconds), or nil if there
 	// are none.
 	Expired func(ctx context.Context, ms int64) (*command.Command, error)
+	// ResultsToTrim returns the next command that keeps the stored results below limit bytes, or nil. more asks for
+	// another call as soon as the command is applied.
+	ResultsToTrim func(ctx context.Context, limit uint64) (_ *command.Command, more bool, err error)
 	// Costs bound the memory and the work of each entry that this node proposes.
 	Costs *EntryCosts
 	// Watched reports whether consumers of the change feed wait for the next entries to be applied.

@@ -300,6 +300,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		Diverged:  g.check.Diverged() != nil,
 		DiskLow:   !g.gate.MayLead(),
 		DiskFull:  g.gate.Disk().Full || g.host.o.OutOfSpace(),
+		DiskBytes: diskBytes(g.host.o.Admission),
 		Level:     level,
 		Syncs:     g.disk.recent(),
 		Readers:   g.LogHold().Positions(),

@@ -39,7 +39,7 @@ func (x *execution) purge(in *command.Purge) (*command.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		// The row has expired or was replaced since the scan, whose decision therefore doesn't apply to it.
+		// The row has expired or has changed since the scan, whose decision therefore doesn't apply to it.
 		if hash := sha256.Sum256(row); row == nil || !bytes.Equal(hash[:], p.GetRowHash()) {
 			continue
 		}

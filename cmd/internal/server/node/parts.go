@@ -100,6 +100,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		// them before keeps that pause short.
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
+		ResultsToTrim:  s.fsm.ResultsToTrim,
 		Watched:        s.fsm.Notifier().Watched,
 
 		// After one shard is recovered, the others search their logs for the transactions that it has lost. A node of
