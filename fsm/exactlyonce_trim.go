@@ -66,9 +66,9 @@ type resultPage struct {
 	more        bool   // the page is full
 }
 
-// ResultsToTrim does one step of keeping the stored results below limit bytes. While they take more, it returns commands
-// that trim the large ones, oldest first, and spares the newest up to half the limit. The leader proposes the command,
-// if there is one, and calls again at once if more is set. A command that wasn't applied is returned again.
+// ResultsToTrim does one step of keeping the stored results below limit bytes. While they take more, it returns
+// commands that trim the large ones, oldest first, and spares the newest up to half the limit. The leader proposes the
+// command, if there is one, and calls again at once if more is set. A command that wasn't applied is returned again.
 //
 // Errors: those of View and of storage.
 func (f *FSM) ResultsToTrim(ctx context.Context, limit uint64) (_ *command.Command, more bool, err error) {
