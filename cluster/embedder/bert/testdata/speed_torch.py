@@ -19,7 +19,7 @@ import torch
 from sentence_transformers import SentenceTransformer
 
 ROUNDS = 3
-KERNELS = {"AVX512": "AVX-512", "AVX2": "AVX2"}
+KERNELS = {"AVX512": "(AVX-512|VNNI|AMX)", "AVX2": "AVX2"}
 
 
 def torch_speed(model: SentenceTransformer, texts: list[str], batch: int) -> float:
