@@ -123,8 +123,10 @@ func collectionFields(c *wire.Collection) *table {
 	if c.Rerank {
 		t.add("rerank", "yes")
 	}
-	if now := c.Embedding; now != nil {
+	if c.Embedder != "" {
 		t.add("embedder", c.Embedder)
+	}
+	if now := c.Embedding; now != nil {
 		if now.ServedBy != "" {
 			t.add("served by", now.ServedBy+", which has the model of the stored vectors")
 		}
