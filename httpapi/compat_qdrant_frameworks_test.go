@@ -121,3 +121,101 @@ func TestQdrantCollectionWithoutVectors(t *testing.T) {
 	n.wantRefusal(t, 400, "reserved", "PUT", "/collections/d",
 		`{"vectors":{"_snipdb_none":{"size":2,"distance":"Dot"}}}`)
 }
+
+// LangChain.js, and so n8n and Flowise, call the text content.
+func TestQdrantServesTheTextAsContent(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/a", `{"metadata":{"content":"own"},
+		"snippets":[{"content":"one","vector":[1,0]},{"content":"two","vector":[0,1]}]}`)
+	const whole = `{"text":"one","title":"","document_id":"a","metadata":{"content":"own"}}`
+	for with, want := range map[string]string{
+		`["metadata","content"]`:  `{"content":"one","metadata":{"content":"own"}}`,
+		`{"include":["content"]}`: `{"content":"one"}`,
+		`["\"content\""]`:         `{"content":"one"}`,
+		`["content","text"]`:      `{"text":"one"}`,
+		`["metadata.content"]`:    `{"metadata":{"content":"own"}}`,
+		`["content.x"]`:           `{}`,
+		`{"exclude":["content"]}`: whole,
+		`true`:                    whole,
+	} {
+		for path, body := range map[string]string{
+			"":              `{"ids":["a#0"],"with_payload":%s}`,
+			"/scroll":       `{"limit":1,"with_payload":%s}`,
+			"/search":       `{"vector":[1,0],"limit":1,"with_payload":%s}`,
+			"/query":        `{"query":[1,0],"limit":1,"with_payload":%s}`,
+			"/search/batch": `{"searches":[{"vector":[1,0],"limit":1,"with_payload":%s}]}`,
+			"/query/batch":  `{"searches":[{"query":{"nearest":[1,0],"mmr":{}},"limit":1,"with_payload":%s}]}`,
+		} {
+			got := n.result(t, "POST", pointsPath+path, fmt.Sprintf(body, with))
+			if !strings.Contains(got, `"payload":`+want+"}") {
+				t.Errorf("points%s with %s: got %s, want the payload %s", path, with, got, want)
+			}
+		}
+	}
+	for condition, want := range map[string]int{
+		`{"key":"content","match":{"text":"Two"}}`:           1,
+		`{"key":"content","match":{"value":"own"}}`:          0,
+		`{"key":"metadata.content","match":{"value":"own"}}`: 2,
+		`{"is_empty":{"key":"content"}}`:                     0,
+	} {
+		n.wantResult(t, pointsPath+"/count", `{"filter":{"must":`+condition+`}}`, fmt.Sprintf(`{"count":%d}`, want))
+	}
+	n.wantResult(t, "/collections/c/facet", `{"key":"content","limit":1}`, `{"hits":[{"count":1,"value":"one"}]}`)
+}
+
+func TestQdrantPointsKeepTheirOwnContentKey(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	const points = `[{"id":1,"payload":{"content":"b","text":"a"},"vector":[1,0]},` +
+		`{"id":2,"payload":{"text":"b"},"vector":[0,1]}]`
+	n.result(t, "PUT", pointsPath, `{"points":`+points+`}`)
+	n.wantResult(t, pointsPath, `{"ids":[1,2],"with_vector":true}`, points)
+	n.wantResult(t, pointsPath, `{"ids":[1,2],"with_payload":["content"]}`,
+		`[{"id":1,"payload":{"content":"b"}},{"id":2,"payload":{}}]`)
+	n.wantResult(t, "/collections/c/facet", `{"key":"content"}`, `{"hits":[{"count":1,"value":"b"}]}`)
+	n.wantResult(t, pointsPath+"/scroll",
+		`{"filter":{"must":{"key":"content","match":{"value":"b"}}},"with_payload":false}`,
+		`{"points":[{"id":1}],"next_page_offset":null}`)
+}
+
+// AnythingLLM and Cognee count the points of every listed collection.
+func TestQdrantListsNoMemoryThatTheTokenCannotRead(t *testing.T) {
+	n := startSecured(t)
+	root := n.as(rootToken)
+	n.result(t, "PUT", "/collections/app", plane, root...)
+	for name, settings := range map[string]string{
+		"files":   `{}`,
+		"memory":  `{"ids":"per_owner"}`,
+		"tenants": `{"point_vector":"","dimension":2,"ids":"per_owner"}`,
+	} {
+		n.want(t, 201, nil, "PUT", "/v1/collections/"+name, settings, root...)
+	}
+	const all = `"collections":["app","files","memory","tenants"]`
+	for token, seesMemory := range map[string]bool{
+		`{"role":"read"}`:             false,
+		`{"role":"read",` + all + `}`: false,
+		`{"role":"read",` + all + `,"owner":{"type":"user","id":"ana"}}`: true,
+	} {
+		got := n.result(t, "GET", "/collections", "", "api-key", n.token(t, token))
+		for name, want := range map[string]bool{"app": true, "files": true, "tenants": true, "memory": seesMemory} {
+			if strings.Contains(got, `"`+name+`"`) != want {
+				t.Errorf("the token %s sees %s, which is wrong about %s", token, got, name)
+			}
+		}
+	}
+	// LangChain.js creates a collection that it doesn't find in the list.
+	n.wantRefusal(t, 409, "already exists! Its ids are per owner", "PUT", "/collections/memory", plane, root...)
+}
+
+// Qdrant's node for n8n sends an empty list of points beside every filter.
+func TestQdrantSaysThatTwoAlternativesAreBothGiven(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, manyPoints(1, 1))
+	n.wantRefusal(t, 400, "set points to null", "POST", pointsPath+"/delete", `{"points":[],"filter":{}}`)
+	n.wantRefusal(t, 400, "set points to null", "POST", pointsPath+"/payload", `{"points":[],"filter":{},"payload":{}}`)
+	n.wantRefusal(t, 400, "both given", "PUT", pointsPath, `{"points":[],"batch":{"ids":[],"vectors":[]}}`)
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":1}`)
+	n.result(t, "POST", pointsPath+"/delete", `{"points":null,"filter":{}}`)
+	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
+}

@@ -41,7 +41,12 @@ func (r *Request) Cluster(context.Context) error {
 	return nil
 }
 
-// ListCollections lists all collections that the token is for.
+// hides reports whether the list of collections leaves one out. Some applications count the points of every listed
+// collection, and would fail at one that they can't read, such as an agent's memory. A collection of points is always
+// listed, because its application may check the list before it creates the collection.
+func (r *Request) hides(coll *snippet.Collection) bool { return !coll.Points && r.lacksOwner(coll) }
+
+// ListCollections lists the collections that the token is for, except the hidden ones.
 func (r *Request) ListCollections(ctx context.Context) error {
 	if !r.Scope.IsZero() && len(r.Allowed) == 0 { // the names may be other owners'
 		return apierr.New(wire.CodeForbidden, "",
@@ -57,7 +62,8 @@ func (r *Request) ListCollections(ctx context.Context) error {
 			}
 			for _, coll := range page {
 				after = coll.Name
-				if len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name) {
+				allowed := len(r.Allowed) == 0 || slices.Contains(r.Allowed, coll.Name)
+				if allowed && !r.hides(&coll) {
 					names = append(names, map[string]string{"name": qdrantname.Shown(coll.Name)})
 				}
 			}
@@ -165,7 +171,8 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 		return err
 	}
 	name := qdrantname.Shown(r.Collection)
-	exists := apierr.New(wire.CodeAlreadyExists, "", "Wrong input: Collection `%s` already exists!", name)
+	const alreadyExists = "Wrong input: Collection `%s` already exists!"
+	exists := apierr.New(wire.CodeAlreadyExists, "", alreadyExists, name)
 	err = r.apply(ctx, func() (*command.Result, error) {
 		m, err := r.Write.Build.PutCollection(settings)
 		if err != nil {
@@ -176,6 +183,10 @@ func (r *Request) CreateCollection(ctx context.Context) error {
 	})
 	switch {
 	case hasCode(err, wire.CodeAlreadyExists):
+		if coll, _ := r.collection(ctx); coll != nil && r.hides(coll) { // the application has missed it in the list
+			return apierr.New(wire.CodeAlreadyExists, "",
+				alreadyExists+" Its ids are per owner, so only a token for one owner can list and read it", name)
+		}
 		return exists
 	case hasCode(err, wire.CodeForbidden): // a token for one owner may not touch an existing collection
 		if coll, _ := r.collection(ctx); coll != nil {

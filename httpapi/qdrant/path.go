@@ -103,6 +103,8 @@ func (p path) anyElement(v jsontext.Value, test func(jsontext.Value) bool) bool 
 type projection struct {
 	whole bool // a path ends here
 	next  map[step]*projection
+	// shownAs, if not empty, is the name that apply gives to the member that leads here.
+	shownAs string
 }
 
 func newProjection(ctx context.Context, field string, paths []string) (*projection, error) {
@@ -133,6 +135,14 @@ func newProjection(ctx context.Context, field string, paths []string) (*projecti
 	return root, nil
 }
 
+// alias makes a projection that includes the top-level key asked take that key's value from the key stored. It changes
+// nothing if the projection includes stored too.
+func (p *projection) alias(asked, stored step) {
+	if below := p.next[asked]; below != nil && below.whole && p.next[stored] == nil {
+		p.next[stored] = &projection{whole: true, shownAs: asked.name}
+	}
+}
+
 // apply appends the parts of v that are under the paths or, if include is false, the other parts. As in Qdrant, a path
 // with an index selects nothing.
 func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
@@ -143,6 +153,9 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 			below := p.next[step{name: name}]
 			if below.omits(include) {
 				return true
+			}
+			if below != nil && below.shownAs != "" {
+				name = below.shownAs
 			}
 			b = append(jsonbody.AppendText(appendComma(b), name), ':')
 			if below == nil || below.whole {

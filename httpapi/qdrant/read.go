@@ -211,7 +211,7 @@ func (r *Request) Facet(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		counts, err := rd.countValues(ctx, s, key)
+		counts, err := rd.countValues(ctx, s, key.resolved(rd.coll.Points))
 		if err != nil {
 			return err
 		}

@@ -91,6 +91,9 @@ func (w *withParts) parse(ctx context.Context, coll *snippet.Collection, payload
 	}
 	out.payload = true
 	out.paths, err = newProjection(ctx, "with_payload", names)
+	if err == nil && out.include && !coll.Points {
+		out.paths.alias(contentKey, textKey)
+	}
 	return out, err
 }
 

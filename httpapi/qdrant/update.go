@@ -24,7 +24,10 @@ type selector struct {
 
 // asFilter returns the filter that selects the points. An empty filter selects all.
 func (s *selector) asFilter() (*filter, error) {
-	if (s.Points == nil) == (s.Filter == nil) {
+	if s.Points != nil && s.Filter != nil { // Qdrant ignores the filter, and its node for n8n sends [] beside every one
+		return nil, apierr.Field("points", "and filter are both given; to select by the filter, set points to null")
+	}
+	if s.Points == nil && s.Filter == nil {
 		return nil, apierr.Field("points", "or filter is needed, one of the two")
 	}
 	return cmp.Or(s.Filter, &filter{HasID: s.Points}), nil

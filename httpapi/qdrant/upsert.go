@@ -182,7 +182,9 @@ func (r *Request) Upsert(ctx context.Context) error {
 	case err != nil:
 	case in.Mode != "" && in.Mode != "upsert":
 		err = unserved("update_mode", "conditional updates")
-	case (in.Points == nil) == (in.Batch == nil):
+	case in.Points != nil && in.Batch != nil:
+		err = apierr.Field("points", "and batch are both given; send only one of the two")
+	case in.Points == nil && in.Batch == nil:
 		err = apierr.Field("points", "or batch is needed, one of the two")
 	case in.Batch != nil:
 		in.Points, err = in.Batch.points(ctx)
