@@ -201,6 +201,11 @@ func (r *rememberCall) sortOut(
 			}
 		case slices.Contains(r.in.Replaces, current):
 			// The call also replaces old's current version, so old needs no new link.
+		case old.isSuspended(): // replacing its successor instead would end a trip that may still be true
+			return rep, refuse(wire.CodeRevisionMismatch, "replaces",
+				"nothing was stored, because %q has already been replaced by %q, and returns when that expires. "+
+					"If it will never be true again, forget its id. Then call again without it in replaces",
+				old.ID, current)
 		default:
 			return rep, refuse(wire.CodeRevisionMismatch, "replaces",
 				"nothing was stored, because %q has already been replaced by %q. "+

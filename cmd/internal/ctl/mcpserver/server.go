@@ -5,6 +5,7 @@
 //   - server.go has the transports: standard input and output, and HTTP.
 //   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
 //   - replaced.go lets forget show the memories that it deletes along with the named ones.
+//   - returning.go lets the tools show the memories that return when a temporary one expires.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - restrictions.go says which unknown arguments a deletion or an overwrite must not ignore.
 //   - owners.go says whose memories a call may read or change.
@@ -47,7 +48,8 @@ type Options struct {
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
 func ServeStdio(ctx context.Context, cl *client.Client, o Options, in io.Reader, out io.Writer) error {
-	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners, zone: o.Zone}
+	m := newMemories(o)
+	m.zone = o.Zone
 	m.callerOf = func(*mcp.CallToolRequest) caller { return caller{client: cl} }
 	streams := &mcp.IOTransport{Reader: io.NopCloser(in), Writer: unclosed{out}}
 	err := m.server(o).Run(ctx, streams)
@@ -65,7 +67,7 @@ func (unclosed) Close() error { return nil }
 // ServeHTTP serves many clients at /mcp, until the context ends. Each sends its own token, so cl must have no
 // credentials.
 func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.Listener) error {
-	m := &memories{collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners}
+	m := newMemories(o)
 	m.callerOf = func(r *mcp.CallToolRequest) caller {
 		return caller{client: cl.WithToken(bearerToken(r.GetExtra().Header))}
 	}

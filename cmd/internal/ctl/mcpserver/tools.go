@@ -39,9 +39,17 @@ type memories struct {
 	ids        string         // see Options.IDs
 	owner      *wire.Owner    // nil: everybody's
 	readOwners []wire.Owner   // see Options.ReadOwners
+	readOnly   bool           // see Options.ReadOnly
 	zone       *time.Location // see Options.Zone
 	// callerOf returns who has sent a request.
 	callerOf func(*mcp.CallToolRequest) caller
+}
+
+// newMemories returns the memories with the options that hold for both transports.
+func newMemories(o Options) *memories {
+	return &memories{
+		collection: o.Collection, ids: o.IDs, owner: o.Owner, readOwners: o.ReadOwners, readOnly: o.ReadOnly,
+	}
 }
 
 // caller is the sender of a tool call.
@@ -77,6 +85,7 @@ func (m *memories) server(o Options) *mcp.Server {
 			`If the response has "next", the list goes on: call again with the same arguments and that value. ` +
 			`A replaced memory that matches is returned as its current version, with "matched_former_version": true; ` +
 			`with history, it is returned itself. ` +
+			`A temporary memory has in "will_return" the memories that are current again when it expires. ` +
 			`Up to three results may be passages of the same long memory or file. Cite their "page" or "slide". ` +
 			`A chat took place at its "created", or else at "saved", the time of its last change. ` +
 			`Each result has a relevance from 0 to 1. One with "weak": true may be the answer in other words, ` +
@@ -92,7 +101,7 @@ func (m *memories) server(o Options) *mcp.Server {
 			`If the response has "next", there is more: call it again with that value.`,
 		Annotations: &mcp.ToolAnnotations{Title: "Read a memory", ReadOnlyHint: true, OpenWorldHint: no},
 	}, m.read)
-	if o.ReadOnly {
+	if m.readOnly {
 		return s
 	}
 	addTool(s, m, &mcp.Tool{
@@ -103,7 +112,7 @@ func (m *memories) server(o Options) *mcp.Server {
 			`The response lists similar memories. Check them: if one is no longer true, ` +
 			`call again with the same arguments and its id in replaces. Never replace one that is still true. ` +
 			`Give days for something temporary: the permanent memories that it replaces come back when it expires, ` +
-			`and the response lists them in "returning". ` +
+			`and the response shows them in "will_return". ` +
 			`If it ends early, remember the earlier text again, with the temporary memory's id in replaces. ` +
 			`To undo a wrong replace, remember the replaced memory's exact text again, without replaces or id ` +
 			`(read returns it): then both are current. ` +
@@ -238,6 +247,9 @@ type readOutput struct {
 	Next  string `json:"next,omitempty"`
 	// ReplacedBy is the id of the successor, if the memory is a former version.
 	ReplacedBy string `json:"replaced_by,omitempty"`
+	Expires    string `json:"expires,omitempty"`
+	// WillReturn has the memories that are current again when this one expires.
+	WillReturn []returningMemory `json:"will_return,omitempty"`
 	notes
 }
 
@@ -257,7 +269,10 @@ func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutpu
 	if err != nil {
 		return nil, err
 	}
-	out := &readOutput{Title: doc.Title, Text: text, Next: next, ReplacedBy: doc.ReplacedBy}
+	out := &readOutput{
+		Title: doc.Title, Text: text, Next: next, ReplacedBy: doc.ReplacedBy, Expires: shownExpiry(doc.ExpiresAt),
+	}
+	out.WillReturn = m.willReturn(ctx, c, []wire.Fact{*doc}, &out.notes)[0]
 	if out.ReplacedBy != "" {
 		out.note("this memory is outdated")
 	}

@@ -1,0 +1,122 @@
+package mcpserver
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// A temporary memory hides what it has replaced only until it expires. If the user moves during a trip, the model must
+// see that the old home is waiting, or it can't keep it from coming back. So every tool that shows a temporary memory
+// also shows the memories that will return after it.
+
+// maxWaiting is how many of an owner's waiting memories a call reads.
+const maxWaiting = 100
+
+// waitingFilter selects the facts that are suspended by one of some ids, and all replaced notes, which are the
+// documents that remember didn't write. Ids can't select those, because a note may link to a former version.
+const waitingFilter = `{"$or":[{"_snipdb_replaced_text.suspended_by":{"$in":%s}},` +
+	`{"_snipdb_replaced_text.needs_successor":true}]}`
+
+// returningMemory is a memory that is current again when a temporary one expires.
+type returningMemory struct {
+	ID      string `json:"id"`
+	Owner   string `json:"owner,omitempty"` // absent for the owner of --owner
+	Text    string `json:"text"`
+	Partial bool   `json:"partial,omitempty"`
+}
+
+// willReturn returns, for each of the facts, the memories that are current again when it expires, and adds advice to
+// out. Of several passages of a document, only the first gets them. A failure is only noted, because the tool's own
+// work is done.
+func (m *memories) willReturn(ctx context.Context, c caller, facts []wire.Fact, out *notes) [][]returningMemory {
+	temporary := map[wire.Owner][]wire.Fact{}
+	for _, f := range facts {
+		if f.ExpiresAt != nil && f.ReplacedBy == "" {
+			owner := keyOf(&f).owner
+			temporary[owner] = append(temporary[owner], f)
+		}
+	}
+	returning := make([][]returningMemory, len(facts))
+	var anyShown, anyChangeable, incomplete bool
+	for _, ofOwner := range temporary {
+		waiting, more, err := m.readWaiting(ctx, c, ofOwner)
+		incomplete = incomplete || more || err != nil
+		if err != nil {
+			break // each further read might take the whole timeout too
+		}
+		for _, f := range waiting {
+			current := documentKey{id: f.CurrentID, owner: keyOf(&f).owner}
+			i := slices.IndexFunc(facts, func(shown wire.Fact) bool { return keyOf(&shown) == current })
+			returning[i] = append(returning[i], returningMemory{
+				ID: f.ID, Owner: m.shownOwner(f.Owner), Text: f.Text, Partial: f.SnippetCount > 1,
+			})
+			anyShown = true
+			anyChangeable = anyChangeable || m.mayChange(f.Owner)
+		}
+	}
+	if anyShown {
+		out.note("the memories in will_return are current again when the temporary one expires")
+	}
+	if anyChangeable && !m.readOnly {
+		out.note("if one of them will never be true again, call forget with its id, which keeps the temporary memory")
+	}
+	if incomplete {
+		out.note("not all memories that return when a temporary one expires could be listed; " +
+			"a search with history finds what it has replaced")
+	}
+	return returning
+}
+
+// readWaiting returns the former versions that are current again when one of the temporary facts expires. These facts
+// have the same owner. more is set if the result may be incomplete.
+func (m *memories) readWaiting(
+	ctx context.Context, c caller, temporary []wire.Fact,
+) (waiting []wire.Fact, more bool, _ error) {
+	owner := temporary[0].Owner
+	var ids []string
+	expiries := map[string]*wire.Time{}
+	for _, f := range temporary {
+		ids = append(ids, f.ID)
+		expiries[f.ID] = f.ExpiresAt
+	}
+	list, _ := json.Marshal(ids) // can't fail for strings
+	request := wire.RecallInput{
+		Owner: owner, Filter: fmt.Appendf(nil, waitingFilter, list), History: true, Limit: new(maxWaiting),
+	}
+	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
+	if err != nil {
+		return nil, false, err
+	}
+	// A request without an owner also finds the memories of all owners, who may use the same ids.
+	isOthers := func(f wire.Fact) bool { return !remote.SameOwner(f.Owner, owner) }
+	waiting = slices.DeleteFunc(found.Facts, func(f wire.Fact) bool {
+		return isOthers(f) || !slices.Contains(ids, f.CurrentID)
+	})
+
+	// A note waits for its direct successor. If that is a former version, it may be permanent, as a suspended fact is.
+	request = wire.RecallInput{Owner: owner, History: true, MaxTextBytes: 1}
+	for _, f := range waiting {
+		if f.ReplacedBy != f.CurrentID {
+			request.IDs = append(request.IDs, f.ReplacedBy)
+		}
+	}
+	if len(request.IDs) > 0 {
+		successors, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, f := range slices.DeleteFunc(successors.Facts, isOthers) {
+			expiries[f.ID] = f.ExpiresAt
+		}
+	}
+	neverReturns := func(f wire.Fact) bool {
+		returnsAt := expiries[f.ReplacedBy]
+		return returnsAt == nil || f.ExpiresAt != nil && !f.ExpiresAt.After(returnsAt.Time)
+	}
+	return slices.DeleteFunc(waiting, neverReturns), found.More, nil
+}
