@@ -128,6 +128,10 @@ def test_the_manuals_recipe_keeps_files_and_turns_apart(recipe: dict[str, Any]) 
     assert chat.startswith("home/")
 
 
+def test_the_manuals_recipe_stores_the_replies_of_its_examples(recipe: dict[str, Any]) -> None:
+    assert [day.texts[-1] for day in recipe["memory"].list({"kind": "chat"})] == ["Assistant: Agreed."] * 2
+
+
 def test_the_manuals_recipe_has_each_turn_once(recipe: dict[str, Any]) -> None:
     replies = [f"Sourdough tip {n}." for n in range(4)]
     for reply in replies:
