@@ -82,19 +82,30 @@ func TestConsoleTypes(t *testing.T) {
 	p.Run(t, "node_modules/.bin/tsc", "--project", ".")
 }
 
+// findBrowser returns the path of Chromium, or skips the test.
+func findBrowser(t *testing.T) string {
+	t.Helper()
+	for _, name := range browsers {
+		if path, err := exec.LookPath(name); err == nil {
+			return path
+		}
+	}
+	t.Skipf("the console in a browser: there is none of %s", strings.Join(browsers, ", "))
+	return ""
+}
+
+//test:clients
+func TestConsoleEditsLoseNothingInSilence(t *testing.T) {
+	t.Parallel()
+	browser := findBrowser(t)
+	n := startNode(t, func(o *settings) { o.RootToken, o.Embedders = rootToken, unlimitedModels{} })
+	consoleProgram(t).Run(t, "node", "edits.js", browser, n.url, rootToken)
+}
+
 //test:clients
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
-	browser := ""
-	for _, name := range browsers {
-		if path, err := exec.LookPath(name); err == nil {
-			browser = path
-			break
-		}
-	}
-	if browser == "" {
-		t.Skipf("the console in a browser: there is none of %s", strings.Join(browsers, ", "))
-	}
+	browser := findBrowser(t)
 	p := consoleProgram(t)
 	measured := func(o *settings) {
 		registry := prometheus.NewRegistry()

@@ -28,10 +28,12 @@
  * @typedef {{
  *   name: string, dimension: number, metric: string, analyzer: string, updated_at: string, documents: number,
  *   snippets: number, embedded: number, embedder?: string, approximate?: boolean, ids?: string, quota?: Quota,
- *   suggest_approximate?: boolean, indexing?: { analyzer: string, done: number },
+ *   suggest_approximate?: boolean, point_vector?: string, indexing?: { analyzer: string, done: number },
  *   embedding?: { pending: number, per_second?: number, refused?: number, error?: string,
  *     change?: { embedded: number, seconds_left?: number, needs_confirmation?: boolean } },
+ *   uncounted?: boolean,
  * }} Collection
+ * The console sets `uncounted` if the token may not see the numbers of documents and snippets.
  */
 /**
  * @typedef {{
@@ -40,13 +42,14 @@
  * }} Document
  */
 /**
- * @typedef {{ index: number, content: string, embedded: boolean, model?: string, vector?: number[] }} Snippet
+ * @typedef {{ index: number, content: string, embedded: boolean, vector?: number[], embedded_by?: string }} Snippet
  */
 /**
  * @typedef {{
  *   id: string, index: number, score: number, relevance?: number, similarity?: number, text_score?: number,
  *   title_matched?: boolean, content: string, highlights?: string[], title: string, owner?: Owner,
- *   metadata: Record<string, unknown>, created_at?: string, updated_at?: string, page?: number,
+ *   metadata: Record<string, unknown>, created_at?: string, updated_at?: string, expires_at?: string, page?: number,
+ *   rerank_score?: number,
  * }} Hit
  */
 /**
@@ -153,10 +156,10 @@ export async function send(path, options = {}) {
   }
 }
 
-/** @param {string} text */
-export function parse(text) {
+/** @param {string} text @param {(text: string) => any} [parser] */
+export function parse(text, parser = JSON.parse) {
   try {
-    return JSON.parse(text);
+    return parser(text);
   } catch {
     throw new Failure("unknown", "The response is not from the node. Is there a proxy that wants you to sign in?");
   }

@@ -1,12 +1,12 @@
 // A collection: its newest documents, or what a search finds in it.
 
 import { ask, at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
-import { loadOne, summary, vectors } from "./collections.js";
+import { hasOwnVectors, hasPoints, loadSettings, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
-import { address, beginning, excerpts, formerMark, list, tagButtons } from "./hits.js";
+import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
 import { resting } from "./live.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
@@ -74,6 +74,8 @@ export function collectionPage(name, params, tools) {
   /** The offset of the next page of hits. */
   let offset = 0;
   let showsRequest = false;
+  /** The keys of the hits whose numbers are explained. @type {Set<string>} */
+  const explained = new Set();
   /** @type {Set<string>} */
   const fields = new Set();
   let request = new AbortController();
@@ -154,6 +156,7 @@ export function collectionPage(name, params, tools) {
     } else {
       [sent, response] = await (like ? findSimilar(like, signal) : findText(signal));
       offset = perPage;
+      explained.clear();
     }
     await learnFacts(response.hits.filter(hasLink), further, signal);
     more = response.hits.length === perPage && offset < 1000;
@@ -263,14 +266,22 @@ export function collectionPage(name, params, tools) {
     go();
   }
 
+  /** Shows or hides the numbers of a hit. @param {string} key */
+  function explain(key) {
+    if (!explained.delete(key)) explained.add(key);
+    tools.redraw();
+  }
+
   let asking = false;
+  let forbidden = false;
   async function refresh() {
-    if (asking) return;
+    if (asking || forbidden) return;
     asking = true;
     try {
-      about = await loadOne(name);
-    } catch {
-      // The documents below say what is wrong.
+      about = await loadSettings(name);
+    } catch (error) {
+      // The documents below say what is wrong. Asking again after a refusal would only fill the node's log.
+      forbidden = error instanceof Failure && error.code === "forbidden";
     }
     asking = false;
     tools.redraw();
@@ -296,7 +307,7 @@ export function collectionPage(name, params, tools) {
         type: "search",
         value: text,
         dir: "auto",
-        placeholder: "Search",
+        placeholder: about && !about.embedder ? "Search by words" : "Search",
         "aria-label": `Search in ${name}`,
         autocomplete: "off",
         maxlength: 60000,
@@ -444,14 +455,16 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0 ? list(name, hits, facts, narrow) : h("p.empty", null, advice()),
+      hits.length > 0 ? list(name, hits, facts, { narrow, explained, explain }) : h("p.empty", null, advice()),
     );
   }
 
   /** What to try when a search finds nothing. */
   function advice() {
     if (minRelevance > 0) return "Try it with any relevance.";
-    return conditions.some((c) => c.field) ? "Try it without the filters." : "Try other words.";
+    if (conditions.some((c) => c.field)) return "Try it without the filters.";
+    const isByWords = about && hasOwnVectors(about);
+    return isByWords ? "Try other words. Only its program can search this collection by meaning." : "Try other words.";
   }
 
   /** @param {import("./api.js").Understood} found @param {string} [now] that of the request */
@@ -496,6 +509,7 @@ export function collectionPage(name, params, tools) {
     if (documents.length === 0) {
       if (busy) return h("p.empty", null, "Reading …");
       if (conditions.some((c) => c.field)) return h("p.empty", null, "No document matches the filters.");
+      if (hasPoints(about)) return h("p.empty", null, "There are no points here.");
       return h("p.empty", null, "There are no documents here. Drop files on this page to import them.");
     }
     return h(
@@ -517,7 +531,7 @@ export function collectionPage(name, params, tools) {
     return h(
       "li",
       { key: documentKey(one), class: currentOf(one, facts) ? "former" : "" },
-      formerMark(name, fact),
+      lifetime(name, one, facts),
       h("a.hit", { href: address(name, one), dir: "auto", class: nameClass({ id: one.id, title }) }, title),
       title !== one.id && !isGenerated(one.id) && h("small", null, one.id),
       one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),

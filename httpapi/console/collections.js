@@ -68,11 +68,39 @@ export async function load(progress) {
 }
 
 /** Reads one collection. @param {string} name @returns {Promise<Collection>} */
-export async function loadOne(name) {
+async function loadOne(name) {
   const one = await ask(at(name));
   keep(one);
   return one;
 }
+
+/**
+ * Reads a collection's settings, also with a token for one owner that may write.
+ * @param {string} name @returns {Promise<Collection>}
+ */
+export async function loadSettings(name) {
+  try {
+    return await loadOne(name);
+  } catch (error) {
+    if (!(error instanceof Failure) || error.code !== "forbidden") throw error;
+  }
+  // Such a token gets the settings only in response to a PUT. An empty one changes nothing, but would create a missing
+  // collection, so a read has to succeed first.
+  await ask(at(name, "docs") + query({ limit: 1, consistency: "linearizable" }));
+  return { ...(await ask(at(name), { method: "PUT", json: {} })), uncounted: true };
+}
+
+/** Whether a collection holds points of Qdrant's API. @param {Collection | undefined} one */
+export const hasPoints = (one) => one?.point_vector !== undefined;
+
+/** A collection of points without vectors has this vector name, and a dimension that means nothing. */
+const noVector = "_snipdb_none";
+
+/** @param {Collection} one */
+const hasDimension = (one) => one.dimension > 0 && one.point_vector !== noVector;
+
+/** Whether only a program can make a collection's vectors. @param {Collection} one */
+export const hasOwnVectors = (one) => hasDimension(one) && !one.embedder;
 
 /** Polls the progress of the embedders. @param {string[]} shown */
 async function refresh(shown) {
@@ -92,10 +120,10 @@ function left(one) {
   return speed > 0 ? pending / speed : undefined;
 }
 
-/** Whether a collection can be searched by meaning, and how far its embedder is. @param {Collection} one */
+/** How the console can search a collection, and how far its embedder is. @param {Collection} one */
 export function vectors(one) {
   const { embedding, embedded, snippets } = one;
-  if (snippets === 0) return h("small", null, "–");
+  if (!one.embedder) return h("small", null, "by words only");
   const pending = embedding?.pending ?? 0;
   if (embedding && pending > 0) {
     const seconds = left(one);
@@ -109,9 +137,8 @@ export function vectors(one) {
       embedding.error && h("small.problem", null, embedding.error),
     );
   }
-  if (embedded === 0) return h("small", null, "Words only");
-  if (embedded === snippets) return h("small", null, "All embedded");
-  return h("small", null, `${count(embedded)} of ${count(snippets)} embedded`);
+  const missing = embedded < snippets && `; ${count(embedded)} of ${count(snippets)} embedded`;
+  return h("small", null, "by words and meaning", missing);
 }
 
 /** The part of the first page with the collections. @param {() => void} redraw @param {() => void} add */
@@ -164,7 +191,8 @@ export function list(redraw, add) {
       h(
         "div.bar",
         null,
-        h("h2", { id: "collections" }, "Collections ", h("span.quiet", null, total)),
+        h("h1", { id: "collections" }, "Collections"),
+        h("span.total", null, total),
         all.size > 0 && find(),
         h("button", { type: "button", onclick: add }, "Import files"),
       ),
@@ -206,7 +234,9 @@ function table(shown) {
         h("th", { scope: "col" }, "Name"),
         h("th.number", { scope: "col" }, "Documents"),
         h("th.number", { scope: "col" }, "Snippets"),
-        h("th", { scope: "col" }, "Search by meaning"),
+        h("th.number", { scope: "col" }, "Dimension"),
+        h("th", { scope: "col" }, "Distance"),
+        h("th", { scope: "col" }, "Search here"),
       ),
     ),
     h(
@@ -219,7 +249,9 @@ function table(shown) {
           h("th", { scope: "row" }, h("a", { href: `#/${one.name}` }, one.name)),
           h("td.number", { "data-label": "Documents" }, count(one.documents)),
           h("td.number", { "data-label": "Snippets" }, count(one.snippets)),
-          h("td", { "data-label": "Search by meaning" }, vectors(one)),
+          h("td.number", { "data-label": "Dimension" }, hasDimension(one) ? count(one.dimension) : "–"),
+          h("td", { "data-label": "Distance" }, hasDimension(one) ? one.metric : "–"),
+          h("td", { "data-label": "Search here" }, vectors(one)),
         ),
       ),
     ),
@@ -269,9 +301,10 @@ export function summary(one) {
   const { documents, bytes: size } = one.quota ?? {};
   const limits = [documents && counted(documents, "document"), size && bytes(size)].filter(Boolean);
   return [
-    counted(one.documents, "document"),
-    counted(one.snippets, "snippet"),
-    one.embedder ? `embedder ${one.embedder}` : one.embedded > 0 ? "your own vectors" : "words only",
+    !one.uncounted && counted(one.documents, hasPoints(one) ? "point" : "document"),
+    !one.uncounted && !hasPoints(one) && counted(one.snippets, "snippet"),
+    hasDimension(one) && `${counted(one.dimension, "dimension")}, ${one.metric}`,
+    one.embedder ? `embedder ${one.embedder}` : hasOwnVectors(one) ? "its program's own vectors" : "words only",
     one.ids === "per_owner" && "ids per owner",
     limits.length > 0 && `at most ${limits.join(" and ")} for each owner`,
   ]

@@ -1,15 +1,19 @@
 // A document with its snippets, to read, change and delete.
 //
 // Every change is for the revision that is on the page. If somebody else changed the document in between, the
-// node refuses, and the page shows both versions.
+// node refuses, and the page shows both versions. The page offers only the changes that it can make whole, and asks
+// before one that has further effects.
 
-import { ask, at, documentKey, Failure, newKey, ownedBy, ownerIn, query, send } from "./api.js";
+import { at, documentKey, Failure, newKey, ownedBy, ownerIn, parse, query, send } from "./api.js";
+import { hasPoints, loadSettings } from "./collections.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
-import { hasLink, headline, isGenerated, loadFacts, mayHaveFormerVersions, reservedFields } from "./facts.js";
-import { ago, counted, moment, ownerName } from "./format.js";
+import * as effects from "./effects.js";
+import { hasLink, headline, isGenerated, loadFacts, loadFormerVersions } from "./facts.js";
+import { ago, ahead, counted, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
+import { isObject, parseExactly, patchFor, print, userFields } from "./metadata.js";
 
 /** @typedef {import("./main.js").Page} Page */
 /** @typedef {import("./main.js").Tools} Tools */
@@ -19,10 +23,10 @@ import { markdown, mayBeMarkdown } from "./markdown.js";
 /**
  * What is being changed: the text of a snippet (`index` is -1 for a new one), or title and metadata.
  * `base` is the text or the metadata as it was at `revision`, and `theirs` what somebody else made of it since.
- * `key` makes it safe to save again after an unknown outcome.
+ * `key` makes it safe to save again after an unknown outcome. `accepted` has the effects that the user has confirmed.
  * @typedef {{
  *   index?: number, text: string, base: string, revision: number, title?: string, baseTitle?: string,
- *   metadata?: string, theirs?: string, error?: string, key: string, saving?: boolean,
+ *   metadata?: string, theirs?: string, error?: string, key: string, saving?: boolean, accepted?: string[],
  * }} Edit
  */
 
@@ -58,6 +62,20 @@ export function documentPage(collection, id, params, tools) {
    * @type {import("./facts.js").Facts}
    */
   let versions = new Map();
+  /**
+   * The facts that are current again when the document expires.
+   * @type {import("./facts.js").Fact[]}
+   */
+  let returning = [];
+  /**
+   * The collection's settings. A token for one owner gets them only if it may write.
+   * @type {import("./api.js").Collection | undefined}
+   */
+  let settings;
+  /** Why the settings are unknown. @type {Failure | undefined} */
+  let settingsFailure;
+  /** A point's program reads the payload and has made the vector, so a change here would leave them out of step. */
+  const mayEdit = () => settings !== undefined && !hasPoints(settings);
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
@@ -131,17 +149,34 @@ export function documentPage(collection, id, params, tools) {
       all.push(...page.items);
       from = page.next_cursor;
     } while (from && all.length <= last);
-    versions = await loadFacts(collection, [head].filter(hasLink));
+    await Promise.all([readVersions(head), readSettings()]);
     if (version !== before && !anyway) return false;
     [doc, snippets, cursor] = [head, all, from];
     version++;
     return true;
   }
 
+  /** @param {Document} head */
+  async function readVersions(head) {
+    versions = await loadFacts(collection, [head].filter(hasLink));
+    const former = head.expires_at ? await loadFormerVersions(collection, head) : [];
+    returning = former.filter((one) => one.returns_at);
+  }
+
+  /** The document can be read without the settings, for example while another shard is down. */
+  async function readSettings() {
+    try {
+      settings ??= await loadSettings(collection);
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      settingsFailure = error;
+    }
+  }
+
   /** Reads the document without its snippets. */
   async function find() {
     /** @type {import("./api.js").Page<Document>} */
-    const { items } = await ask(
+    const { items } = await askExactly(
       at(collection, "docs") + query({ id, ...ownedBy(owner), consistency: "linearizable" }),
     );
     // A page that has shown an ownerless document must never turn to an owner's document with the same id.
@@ -215,10 +250,12 @@ export function documentPage(collection, id, params, tools) {
     mine.error = undefined;
     redraw();
     try {
-      if (mine.index === undefined) await saveDetails(mine);
-      else await saveSnippet(mine, mine.index, doc);
-      if (edit === mine) end();
-      say("Saved");
+      if (await isAccepted(mine, doc)) {
+        if (mine.index === undefined) await saveDetails(mine);
+        else await saveSnippet(mine, mine.index, doc);
+        if (edit === mine) end();
+        say("Saved");
+      }
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       mine.error = error.maybe
@@ -229,6 +266,24 @@ export function documentPage(collection, id, params, tools) {
     }
     mine.saving = false;
     redraw();
+  }
+
+  /**
+   * Asks the user about the effects of an edit, unless they have confirmed them before.
+   * @param {Edit} mine @param {Document} now
+   */
+  async function isAccepted(mine, now) {
+    if (mine.index === undefined) return true;
+    const keepsText = mine.index >= 0 && mine.text === (mine.theirs ?? mine.base);
+    const all = keepsText ? [] : await effects.ofSaving(collection, now, mine.index);
+    if (all.every((effect) => mine.accepted?.includes(effect))) return true;
+    if (edit === mine && (await confirm("Save this text?", all.join("\n\n"), "Save anyway"))) {
+      mine.accepted = all;
+      return true;
+    }
+    // The dialog can't give the focus back to the Save button, which is disabled.
+    requestAnimationFrame(() => /** @type {HTMLElement | null} */ (document.querySelector(".edit textarea"))?.focus());
+    return false;
   }
 
   /** @param {Edit} mine @param {number} index @param {Document} now */
@@ -246,37 +301,22 @@ export function documentPage(collection, id, params, tools) {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
-      json: { content: mine.text },
+      json: { content: withLineEndsOf(mine.base, mine.text) },
     });
     const saved = /** @type {Snippet} */ (response.json());
     doc = { ...now, revision: revisionOf(response), updated_at: new Date().toISOString() };
     version++;
     snippets = snippets.map((s) => (s.index === index ? saved : s));
+    if (hasLink(now)) await load(); // a former version is now current, and may have another expiry
   }
 
   /** @param {Edit} mine */
   async function saveDetails(mine) {
-    /** @type {unknown} */
-    let metadata;
-    try {
-      metadata = JSON.parse(mine.metadata || "{}");
-    } catch (error) {
-      throw new Failure(
-        "invalid_json",
-        `The metadata is not valid JSON: ${/** @type {Error} */ (error).message}`,
-      );
-    }
-    if (typeof metadata !== "object" || metadata === null || Array.isArray(metadata)) {
-      throw new Failure("invalid_json", 'The metadata must be an object, such as {"lang": "en"}.');
-    }
-    doc = await ask(pathOf(), {
+    doc = await askExactly(pathOf(), {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
-      json: {
-        title: mine.title,
-        metadata: patch(JSON.parse(mine.base), /** @type {Record<string, unknown>} */ (metadata)),
-      },
+      json: { title: mine.title, metadata: patchFor(mine.base, mine.metadata ?? "") },
     });
     version++;
   }
@@ -298,7 +338,7 @@ export function documentPage(collection, id, params, tools) {
     mine.error = undefined;
     mine.revision = doc.revision;
     if (mine.index === undefined) {
-      const base = print(doc.metadata);
+      const base = print(userFields(doc.metadata));
       if (doc.title === mine.baseTitle && base === mine.base) return again(mine);
       [mine.baseTitle, mine.base] = [doc.title, base];
       mine.theirs = `${doc.title}\n\n${base}`;
@@ -326,8 +366,9 @@ export function documentPage(collection, id, params, tools) {
 
   /** @param {Snippet} snippet */
   async function removeSnippet(snippet) {
-    if (!doc || !(await confirm("Delete this snippet?", h("bdi", null, excerpt(snippet.content)), "Delete")))
-      return;
+    if (!doc) return;
+    const what = h("bdi", null, excerpt(snippet.content));
+    if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, doc)))) return;
     // What was saved or read while the question was open may have moved it.
     if (snippets[snippet.index]?.content !== snippet.content) return say(changedNow);
     await remove(pathOf("snippets", snippet.index), async () => {
@@ -343,20 +384,24 @@ export function documentPage(collection, id, params, tools) {
       h("b", null, h("bdi", null, doc.title || id)),
       `\nIt has ${counted(doc.snippet_count, "snippet")}. There is no undo.`,
     ];
-    if (await mayHaveFormerVersions(collection, doc)) {
-      what.push(
-        "\n\nIts former versions stay, and searches still find them. To delete them too, now or later, use ",
-        h("code", null, "snipctl doc forget"),
-        ` with the id “${id}”${owner ? ` and the owner ${ownerName(owner)}` : ""}.`,
-      );
-    }
-    if (!open) return;
-    if (!(await confirm("Delete this document?", what, "Delete"))) return;
+    if (!(await confirmDeletion("Delete this document?", what, effects.ofDeleting(collection, doc)))) return;
     await remove(pathOf(), async () => {
       say("Document deleted");
       edit = undefined;
       if (open) location.hash = `#/${collection}`;
     });
+  }
+
+  /** @param {string} question @param {import("./draw.js").Child} what @param {Promise<string[]>} further its effects */
+  async function confirmDeletion(question, what, further) {
+    try {
+      const paragraphs = (await further).map((effect) => `\n\n${effect}`);
+      return open && (await confirm(question, [what, paragraphs], "Delete"));
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      say(error.message);
+      return false;
+    }
   }
 
   /** @param {string} path @param {() => Promise<void>} done */
@@ -396,6 +441,7 @@ export function documentPage(collection, id, params, tools) {
       "article.document",
       { "aria-busy": busy },
       edit && edit.index === undefined ? details(edit) : heading(doc),
+      !mayEdit() && h("p.readonly", null, whyNoEdits()),
       snippets.map((s) =>
         h(
           "section.snippet",
@@ -417,24 +463,46 @@ export function documentPage(collection, id, params, tools) {
         ),
       edit?.index === -1
         ? h("section.snippet", { "aria-label": "New snippet" }, editor(edit))
-        : h(
-            "button",
-            {
-              type: "button",
-              made: refocus(-1),
-              onclick: () => begin({ index: -1, text: "", base: "", revision: 0, key: newKey() }),
-            },
-            "Add a snippet",
-          ),
+        : mayEdit() &&
+            h(
+              "button",
+              {
+                type: "button",
+                made: refocus(-1),
+                onclick: () => begin({ index: -1, text: "", base: "", revision: 0, key: newKey() }),
+              },
+              "Add a snippet",
+            ),
     );
   };
+
+  function whyNoEdits() {
+    if (settings) return "This is a point of Qdrant's API. Change it in its program, which also makes its vector.";
+    if (settingsFailure?.code === "forbidden") return "Your token may only read.";
+    const retry = h("button.link", { type: "button", onclick: () => load() }, "Try again");
+    return [`Editing needs the collection's settings. ${settingsFailure?.message} `, retry];
+  }
+
+  /** @param {Document} now */
+  function titleOf(now) {
+    if (now.title) return now.title;
+    if (hasPoints(settings)) return `Point ${id.replace(/^#0*(?=\d+$)/, "")}`;
+    return (isGenerated(id) && headline(snippets[0]?.content ?? "")) || id;
+  }
+
+  /** @param {Document} now */
+  function changeDetails(now) {
+    const metadata = print(userFields(now.metadata));
+    const { revision, title } = now;
+    return begin({ text: "", base: metadata, revision, title, baseTitle: title, metadata, key: newKey() });
+  }
 
   /** @param {Document} now */
   const heading = (now) =>
     h(
       "div.heading",
       null,
-      h("h1", { dir: "auto" }, now.title || (isGenerated(id) && headline(snippets[0]?.content ?? "")) || id),
+      h("h1", { dir: "auto" }, titleOf(now)),
       h(
         "div.actions",
         null,
@@ -450,32 +518,18 @@ export function documentPage(collection, id, params, tools) {
             },
             source ? "Render Markdown" : "Show source",
           ),
-        h(
-          "button",
-          {
-            type: "button",
-            made: refocus(),
-            onclick: () => {
-              const metadata = print(now.metadata);
-              void begin({
-                text: "",
-                base: metadata,
-                revision: now.revision,
-                title: now.title,
-                baseTitle: now.title,
-                metadata,
-                key: newKey(),
-              });
-            },
-          },
-          "Edit title and metadata",
-        ),
-        h("button.danger", { type: "button", onclick: removeDocument }, "Delete"),
+        mayEdit() &&
+          h(
+            "button",
+            { type: "button", made: refocus(), onclick: () => changeDetails(now) },
+            "Edit title and metadata",
+          ),
+        settings && h("button.danger", { type: "button", onclick: removeDocument }, "Delete"),
       ),
       h(
         "dl.facts",
         null,
-        replacedBy(now),
+        lifetime(now),
         fact("Id", id),
         now.owner && fact("Owner", ownerName(now.owner)),
         fact(
@@ -486,24 +540,31 @@ export function documentPage(collection, id, params, tools) {
           "Created",
           h("time", { datetime: now.created_at, title: moment(now.created_at) }, ago(now.created_at)),
         ),
-        now.expires_at && fact("Expires", moment(now.expires_at)),
         metadataFacts(now),
       ),
     );
 
   /** @param {Document} now */
   function metadataFacts(now) {
-    const all = Object.entries(now.metadata ?? {}).filter(([name]) => !reservedFields.includes(name));
-    const listed = all
-      .slice(0, mostFields)
-      .map(([name, value]) => [name, typeof value === "string" ? value : JSON.stringify(value)]);
-    const isCut = all.length > mostFields || listed.flat().some((text) => text.length > mostFieldChars);
+    // A point's payload has the text, which the snippet shows below.
+    const isText = (/** @type {unknown} */ value) => hasPoints(settings) && value && value === snippets[0]?.content;
+    const all = Object.entries(userFields(now.metadata));
+    const listed = all.slice(0, mostFields).map(([name, value]) => {
+      if (isText(value)) return { name, text: "the text below", tag: "span.quiet" };
+      // The importer's own fields, such as _import, aren't worth several lines.
+      if (isObject(value) && !name.startsWith("_")) return { name, text: print(value), tag: "pre.code" };
+      return { name, text: typeof value === "string" ? value : JSON.stringify(value), tag: "span" };
+    });
+    const isCut =
+      all.length > mostFields || listed.some(({ name, text }) => Math.max(name.length, text.length) > mostFieldChars);
     const toggle = () => {
       wholeMetadata = !wholeMetadata;
       redraw();
     };
     return [
-      ...listed.map(([name, text]) => fact(excerpt(name, mostFieldChars), excerpt(text, mostFieldChars))),
+      ...listed.map(({ name, text, tag }) =>
+        fact(excerpt(name, mostFieldChars), h(tag, null, excerpt(text, mostFieldChars))),
+      ),
       isCut &&
         h(
           "div.whole",
@@ -525,14 +586,19 @@ export function documentPage(collection, id, params, tools) {
     ];
   }
 
-  /** @param {Document} now */
-  function replacedBy(now) {
+  /** What has replaced the document, when it returns or expires, and what returns after it. @param {Document} now */
+  function lifetime(now) {
     const own = versions.get(documentKey(now));
-    // After an edit on this page, the document may be current again.
-    if (!own?.replaced_by || own.updated_at !== now.updated_at) return undefined;
-    const target = { id: own.current_id ?? own.replaced_by, owner };
-    const text = headline(versions.get(documentKey(target))?.text ?? "") || target.id;
-    return fact("Former version of", h("a", { href: address(collection, target) }, text));
+    const current = own?.replaced_by && { id: own.current_id ?? own.replaced_by, owner };
+    /** @param {{ id: string, owner?: import("./api.js").Owner, text?: string }} one */
+    const link = (one) => h("a", { href: address(collection, one) }, headline(one.text ?? "") || one.id);
+    const when = (/** @type {string} */ time) => h("time", { datetime: time }, `${ahead(time)}, ${moment(time)}`);
+    return [
+      current && fact("Former version of", link(versions.get(documentKey(current)) ?? current)),
+      own?.returns_at && fact("Returns", when(own.returns_at)),
+      now.expires_at && fact("Expires", when(now.expires_at)),
+      returning.length > 0 && fact("Then current again", returning.map((one) => h("p", null, link(one)))),
+    ];
   }
 
   /** @param {string} name @param {import("./draw.js").Child} value */
@@ -552,25 +618,27 @@ export function documentPage(collection, id, params, tools) {
         null,
         h(
           "small",
-          { title: s.embedded ? "It has a vector, so it is found by its meaning" : "It has no vector" },
+          { title: s.embedded ? "It has a vector" : "It has no vector" },
           `${s.index + 1}`,
           s.embedded ? " · embedded" : " · words only",
         ),
-        h(
-          "button.plain",
-          {
-            type: "button",
-            "aria-label": `Edit snippet ${s.index + 1}`,
-            made: refocus(s.index),
-            onclick: () => change(s),
-          },
-          "Edit",
-        ),
-        h(
-          "button.plain",
-          { type: "button", "aria-label": `Delete snippet ${s.index + 1}`, onclick: () => removeSnippet(s) },
-          "Delete",
-        ),
+        mayEdit() && [
+          h(
+            "button.plain",
+            {
+              type: "button",
+              "aria-label": `Edit snippet ${s.index + 1}`,
+              made: refocus(s.index),
+              onclick: () => change(s),
+            },
+            "Edit",
+          ),
+          h(
+            "button.plain",
+            { type: "button", "aria-label": `Delete snippet ${s.index + 1}`, onclick: () => removeSnippet(s) },
+            "Delete",
+          ),
+        ],
       ),
       source || !mayBeMarkdown(doc?.metadata)
         ? h("p.text", { dir: "auto" }, s.content)
@@ -701,30 +769,17 @@ function rendered(snippet) {
 /** @param {import("./api.js").Reply} response */
 const revisionOf = (response) => Number(/\d+/.exec(response.headers.get("ETag") ?? "")?.[0] ?? 0);
 
-/** @param {Record<string, unknown>} metadata */
-const print = (metadata) => JSON.stringify(metadata ?? {}, null, 2);
+/** Like `ask`, for a response with metadata. @param {string} path @param {import("./api.js").Options} [options] */
+const askExactly = async (path, options) => parse((await send(path, options)).text, parseExactly);
+
+/**
+ * A text field turns Windows' line ends into "\n", so this puts them back.
+ * @param {string} base @param {string} text
+ */
+function withLineEndsOf(base, text) {
+  const isWindows = base.includes("\r\n") && !/(?<!\r)\n/.test(base);
+  return isWindows ? text.replace(/\r?\n/g, "\r\n") : text;
+}
 
 /** @param {string} text */
 const excerpt = (text, most = 200) => (text.length > most ? `${text.slice(0, most)} …` : text);
-
-/**
- * The merge patch (RFC 7396) that makes one object of another.
- * @param {Record<string, unknown>} from @param {Record<string, unknown>} to @returns {Record<string, unknown>}
- */
-export function patch(from, to) {
-  /** @type {Record<string, unknown>} */
-  const out = {};
-  for (const name of Object.keys(from ?? {})) if (!(name in to)) out[name] = null;
-  for (const [name, value] of Object.entries(to)) {
-    const old = from?.[name];
-    if (same(old, value)) continue;
-    out[name] = isObject(old) && isObject(value) ? patch(old, value) : value;
-  }
-  return out;
-}
-
-/** @param {unknown} value @returns {value is Record<string, unknown>} */
-const isObject = (value) => typeof value === "object" && value !== null && !Array.isArray(value);
-
-/** @param {unknown} a @param {unknown} b */
-const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);

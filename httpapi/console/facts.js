@@ -10,8 +10,10 @@ import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
  * @typedef {{
  *   id: string, owner?: import("./api.js").Owner, title?: string, text: string, snippet_count: number,
  *   metadata: Record<string, unknown>, created_at: string, updated_at: string, replaced_by?: string,
- *   current_id?: string,
+ *   current_id?: string, expires_at?: string, verbatim?: boolean, waits?: boolean, returns_at?: string,
  * }} Fact
+ * The console adds the last two fields to a former version. `waits` means that it is current again once its successor
+ * is gone, and `returns_at` is when the successor expires.
  */
 /** @typedef {Map<string, Fact>} Facts by documentKey */
 
@@ -26,12 +28,24 @@ export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_re
 /** @param {Document | Hit} one */
 export const hasLink = ({ metadata }) => Boolean(metadata?._snipdb_replaced_by);
 
-/** Whether an id is a UUID, which tells a reader nothing. @param {string} id */
-export const isGenerated = (id) => /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id);
+/** Whether a former version is current again once its successor is gone. @param {Document | Hit} one */
+function waits({ metadata }) {
+  const mark = /** @type {Record<string, unknown> | undefined} */ (metadata._snipdb_replaced_text);
+  const link = metadata._snipdb_replaced_by;
+  return mark?.by === link && (mark?.suspended_by === link || mark?.needs_successor === true);
+}
 
-/** The beginning of a text, in one line. @param {string} text */
+/** Whether an id is a UUID or the number of a point, which tell a reader nothing. @param {string} id */
+export const isGenerated = (id) => /^([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}|#\d{20})$/i.test(id);
+
+/** The beginning of a text, in one line and without Markdown's marks of headings and bold text. @param {string} text */
 export function headline(text) {
-  const characters = [...text.slice(0, textBytes).trim().replace(/\s+/g, " ")];
+  const plain = text
+    .slice(0, textBytes)
+    .replace(/^#{1,6} +(\S.*)\n\s*(?=\S)/gm, "$1 · ")
+    .replace(/^#{1,6} +/gm, "")
+    .replace(/(?<!\S)\*\*(\S[^*]*)\*\*/g, "$1");
+  const characters = [...plain.trim().replace(/\s+/g, " ")];
   return characters.slice(0, headlineCharacters).join("") + (characters.length > headlineCharacters ? " …" : "");
 }
 
@@ -55,7 +69,6 @@ export async function loadFacts(collection, documents, filter, signal) {
       json: { ...json, max_text_bytes: textBytes },
       signal,
     });
-    for (const fact of facts) known.set(documentKey(fact), fact);
     return facts;
   }
   const ownerKey = (/** @type {Document | Hit} */ { owner }) => JSON.stringify(owner);
@@ -64,7 +77,18 @@ export async function loadFacts(collection, documents, filter, signal) {
     const owner = own[0]?.owner;
     const facts = await recall({ owner, ids: own.map(({ id }) => id), history: true });
     const ids = facts.flatMap((fact) => fact.current_id ?? []);
-    if (ids.length > 0) await recall({ owner, ids, filter });
+    const current = ids.length > 0 ? await recall({ owner, ids, filter }) : [];
+    for (const fact of [...facts, ...current]) known.set(documentKey(fact), fact);
+
+    const waiting = facts.filter((fact) => fact.replaced_by && own.some((one) => one.id === fact.id && waits(one)));
+    if (waiting.length === 0) return;
+    // The successor may be a former version itself, or may not match the filter.
+    const successors = await recall({ owner, ids: waiting.map((fact) => fact.replaced_by), history: true });
+    for (const fact of waiting) {
+      const end = successors.find((one) => documentKey(one) === documentKey({ id: fact.replaced_by ?? "", owner }));
+      fact.waits = true;
+      if (outlives(fact, end)) fact.returns_at = end?.expires_at;
+    }
   });
   try {
     await Promise.all(reads);
@@ -75,22 +99,31 @@ export async function loadFacts(collection, documents, filter, signal) {
   return known;
 }
 
+/** @param {Fact} fact @param {Fact | undefined} other */
+function outlives(fact, other) {
+  const end = (/** @type {Fact | undefined} */ one) => (one?.expires_at ? Date.parse(one.expires_at) : Infinity);
+  return end(fact) > end(other);
+}
+
 /**
- * Reports whether a fact may have former versions, which deleting the document would leave behind. Returns true if the
- * request to the node fails.
- * @param {string} collection @param {Document} doc
+ * Loads the former versions that a document has replaced directly.
+ * @param {string} collection @param {Document} doc @returns {Promise<Fact[]>}
  */
-export async function mayHaveFormerVersions(collection, doc) {
-  if (!reservedFields.some((name) => doc.metadata?.[name])) return false;
+export async function loadFormerVersions(collection, doc) {
+  if (!reservedFields.some((name) => doc.metadata?.[name])) return [];
   const filter = JSON.stringify({ _snipdb_replaced_by: doc.id });
-  try {
+  /** @type {Fact[]} */
+  const former = [];
+  /** @type {string | undefined} */
+  let cursor;
+  do {
     /** @type {import("./api.js").Page<Document>} */
-    const page = await ask(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, limit: 1 }));
-    return page.items.length > 0 || Boolean(page.next_cursor);
-  } catch (error) {
-    if (!(error instanceof Failure)) throw error;
-    return true;
-  }
+    const page = await ask(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, cursor }));
+    const facts = await loadFacts(collection, page.items);
+    former.push(...page.items.flatMap((one) => facts.get(documentKey(one)) ?? []));
+    cursor = page.next_cursor;
+  } while (cursor);
+  return former.filter((fact) => documentKey({ id: fact.replaced_by ?? "", owner: fact.owner }) === documentKey(doc));
 }
 
 /**

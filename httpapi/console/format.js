@@ -55,6 +55,13 @@ export function ago(time) {
   return seconds < 30 * 86400 ? `${span(seconds)} ago` : date.format(new Date(time));
 }
 
+/** "in 5 days". @param {string} time */
+export function ahead(time) {
+  const seconds = (Date.parse(time) - Date.now()) / 1000;
+  if (seconds < 5) return "now";
+  return seconds < 30 * 86400 ? `in ${span(seconds)}` : `on ${date.format(new Date(time))}`;
+}
+
 /** The current time with the browser's offset, as a search's `now` takes it: 2026-05-08T18:00:00+09:00. */
 export function localNow() {
   const now = new Date();

@@ -3,8 +3,9 @@
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
 import { currentOf, headline, isGenerated, reservedFields, tagsOf, withHistories } from "./facts.js";
-import { ago, moment, nameClass, ownerName } from "./format.js";
+import { ago, ahead, moment, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
+import { explanation, relevance } from "./scores.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
 
@@ -158,6 +159,7 @@ function passage(hit, text, split) {
 
 /** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
 function place(hit, split) {
+  if (isNameless(hit)) return false; // its headings are its name
   const { page = hit.page, headings } = read(hit);
   const line = lineOf(hit);
   const name = hit.title || hit.id;
@@ -199,51 +201,43 @@ export function beginning(text) {
   return `${text.slice(0, shown).replace(/\s+\S*$/, "")} …`;
 }
 
-/** Below this relevance, a hit is a weak match. */
-const weakRelevance = 0.5;
-
 /**
- * Only the relevance gets a bar: it is the one figure whose scale is the same for every query.
- * @param {number} value from 0 to 1
- */
-const relevance = (value) =>
-  h(
-    "span.figure.relevance",
-    null,
-    h("span", null, "Relevance"),
-    h("span.meter", { "aria-hidden": "true", style: { "--share": value } }),
-    h("b", null, value.toFixed(2)),
-  );
-
-/** @param {string} name @param {number | undefined} value @param {number} digits */
-const figure = (name, value, digits) =>
-  h("span.figure", null, h("span", null, name), h("span", null, value?.toFixed(digits) ?? "–"));
-
-/**
- * Whether a hit has no title and only a generated id, as is usual for a fact. Its text then serves as its heading.
- *
+ * Whether a hit has no title and only a generated id, as is usual for a fact or a point.
  * @param {Hit} hit
  */
 const isNameless = (hit) => !hit.title && isGenerated(hit.id);
 
-/** @param {string} collection @param {Hit} hit */
-function heading(collection, hit) {
-  const name = isNameless(hit) ? marking(wordSplitter(hit))(headline(hit.content) || hit.id) : hit.title || hit.id;
-  return h(
-    "h3",
-    { dir: "auto", class: nameClass(hit) },
-    h("a.hit", { href: address(collection, hit) }, name),
-  );
+/**
+ * The heading of a hit, and whether that is its whole text. A nameless hit is named by its text if that fits into a
+ * line, or else by the heading with which its text begins. Without either, its name is empty.
+ * @param {Hit} hit
+ */
+function nameOf(hit) {
+  const text = hit.content.trim();
+  if (!isNameless(hit)) return { name: hit.title || hit.id, isText: text === hit.title };
+  if (headline(text) === text && !markup.test(text)) return { name: text || hit.id, isText: true };
+  return { name: headline(read(hit).headings.join(" › ")), isText: false };
 }
 
 /**
- * Says that a document is a former version, with a link to its successor.
- * @param {string} collection @param {import("./facts.js").Fact | undefined} fact
+ * Says that a document is a former version, with a link to its successor, and when it returns or expires.
+ * @param {string} collection @param {Hit | import("./api.js").Document} one @param {import("./facts.js").Facts} facts
  */
-export function formerMark(collection, fact) {
-  if (!fact?.replaced_by) return undefined;
-  const href = address(collection, { id: fact.replaced_by, owner: fact.owner });
-  return h("a.replaced", { href, title: "Show what has replaced it" }, "Former version");
+export function lifetime(collection, one, facts) {
+  const { replaced_by: successor, returns_at: returns } = facts.get(documentKey(one)) ?? {};
+  const href = successor && address(collection, { id: successor, owner: one.owner });
+  /** @param {string} verb @param {string} time */
+  const when = (verb, time) => h("time.state", { datetime: time, title: moment(time) }, `${verb} ${ahead(time)}`);
+  return (
+    (href || one.expires_at) &&
+    h(
+      "span.states",
+      null,
+      href && h("a.state", { href, title: "Show what has replaced it" }, "Former version"),
+      returns && when("Returns", returns),
+      one.expires_at && when("Expires", one.expires_at),
+    )
+  );
 }
 
 /**
@@ -256,46 +250,45 @@ function inPlaceOf(current, { score, relevance }) {
 }
 
 /**
- * @param {string} collection @param {Hit[]} hits @param {import("./facts.js").Facts} facts
- * @param {(field: string, value: string) => void} narrow
+ * What the list of hits needs of its page. `explained` has the keys of the hits whose numbers are shown.
+ * @typedef {{
+ *   narrow: (field: string, value: string) => void, explained: Set<string>, explain: (key: string) => void,
+ * }} Controls
  */
-export function list(collection, hits, facts, narrow) {
-  const both =
-    hits.some((hit) => hit.text_score !== undefined) && hits.some((hit) => hit.similarity !== undefined);
-  return h(
-    "ol.hits",
-    null,
-    withHistories(hits, facts, inPlaceOf).map((hit) =>
+
+/**
+ * @param {string} collection @param {Hit[]} hits @param {import("./facts.js").Facts} facts
+ * @param {Controls} controls
+ */
+export function list(collection, hits, facts, { narrow, explained, explain }) {
+  /** @param {Hit} hit */
+  function item(hit) {
+    const key = `${documentKey(hit)}/${hit.index}`;
+    const { name, isText } = nameOf(hit);
+    const href = address(collection, hit);
+    const similar = `#/${collection}${query({ like: hit.id, ...ownedBy(hit.owner), snippet: hit.index })}`;
+    const label = isText || isNameless(hit) ? marking(wordSplitter(hit))(name) : name;
+    return h(
+      "li",
+      { key, class: currentOf(hit, facts) ? "former" : "" },
       h(
-        "li",
-        { key: `${documentKey(hit)}/${hit.index}`, class: currentOf(hit, facts) ? "former" : "" },
-        h(
-          "div",
-          null,
-          formerMark(collection, facts.get(documentKey(hit))),
-          heading(collection, hit),
-          !(isNameless(hit) && headline(hit.content) === hit.content.trim()) && textOf(hit),
-          tags(hit, narrow),
-        ),
-        h(
-          "div.why",
-          null,
-          hit.relevance !== undefined && relevance(hit.relevance),
-          figure("Score", hit.score, 2),
-          (both || hit.text_score !== undefined) && figure("Words", hit.text_score, 1),
-          (both || hit.similarity !== undefined) && figure("Meaning", hit.similarity, 2),
-          (hit.relevance ?? 1) < weakRelevance &&
-            h("span", { title: "It may say the same in other words, or be about something else" }, "Weak match"),
-          hit.title_matched && h("span", null, "Words are in the title"),
-          h(
-            "a",
-            { href: `#/${collection}${query({ like: hit.id, ...ownedBy(hit.owner), snippet: hit.index })}` },
-            "More like this",
-          ),
-        ),
+        "div",
+        null,
+        lifetime(collection, hit, facts),
+        name && h("h3", { dir: "auto", class: isText ? "" : nameClass(hit) }, h("a.hit", { href }, label)),
+        !isText && textOf(hit),
+        tags(hit, narrow),
       ),
-    ),
-  );
+      h(
+        "div.why",
+        null,
+        relevance(hit, explained.has(key), () => explain(key)),
+        h("p", null, h("a", { href: similar }, "More like this"), !name && [" · ", h("a.hit", { href }, "Open")]),
+      ),
+      explained.has(key) && explanation(hit, !hits.includes(hit)),
+    );
+  }
+  return h("ol.hits", null, withHistories(hits, facts, inPlaceOf).map(item));
 }
 
 /**
@@ -307,7 +300,8 @@ function tags(hit, narrow) {
   const { owner, metadata } = hit;
   const hidden = [...reservedFields, "tags", owner && "owner"];
   const simple = Object.entries(metadata ?? {}).filter(
-    ([field, value]) => typeof value !== "object" && String(value).length <= 40 && !hidden.includes(field),
+    ([field, value]) =>
+      typeof value !== "object" && String(value).length <= 40 && !hidden.includes(field) && value !== hit.content,
   );
   if (owner) simple.unshift(["owner", ownerName(owner)]);
   const buttons = [

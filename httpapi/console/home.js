@@ -1,4 +1,4 @@
-// The first page: the cluster and its collections.
+// The first page: the collections, and then the cluster.
 
 import { list } from "./collections.js";
 import { h } from "./draw.js";
@@ -13,10 +13,23 @@ export function homePage(tools) {
   return {
     title: "",
     trail: [],
-    view: () => [cluster(), collections.view()],
+    view: () => [trouble(), collections.view(), cluster()],
     search: () => document.getElementById("find")?.focus(),
     close: collections.close,
   };
+}
+
+/** A long list of collections must not hide that the cluster needs attention. A lost connection has its own banner. */
+function trouble() {
+  const { level, long } = state();
+  if (live.failure || level === "good" || level === "unknown") return false;
+  const show = () => document.getElementById("cluster")?.scrollIntoView({ block: "center" });
+  return h(
+    "aside.banner",
+    null,
+    h("p", null, long),
+    h("button.link", { type: "button", onclick: show }, "Show the nodes"),
+  );
 }
 
 function cluster() {
@@ -26,7 +39,7 @@ function cluster() {
   return h(
     "section",
     { "aria-labelledby": "cluster", class: live.failure ? "old" : "" },
-    h("h1", { id: "cluster" }, now.long),
+    h("h2", { id: "cluster" }, now.long),
     status && h("p.sub", null, leadership(status)),
     (status || !live.failure) && figures(),
     status && h("div.scrolls", { tabindex: 0, role: "group", "aria-label": "Nodes" }, table()),

@@ -1,8 +1,8 @@
 // The window that imports files into a collection. It uploads each file as it is, and the node parses it.
 
 import { ask, at, Failure, newKey, query, sentence } from "./api.js";
-import { collections } from "./collections.js";
-import { dialog } from "./dialog.js";
+import { collections, hasOwnVectors, hasPoints, loadSettings } from "./collections.js";
+import { confirm, dialog } from "./dialog.js";
 import { h } from "./draw.js";
 import { chosen } from "./files.js";
 import { bytes, count, counted } from "./format.js";
@@ -35,8 +35,10 @@ export function importing(collection, files, tools) {
   const found = new Map();
   /** What is left out before anything is sent, by path. @type {Map<string, import("./files.js").Skipped>} */
   const skipped = new Map();
-  /** Whether the ignored files are being listed. */
-  let listing = false;
+  /** Whether the ignored files are being listed, or the collection is being checked. */
+  let busy = false;
+  /** Why the import hasn't begun. */
+  let refusal = "";
   /** @type {"choose" | "send" | "done"} */
   let step = "choose";
   /** Whether a new collection gets ids per owner. */
@@ -83,14 +85,14 @@ export function importing(collection, files, tools) {
   add(files);
 
   async function addIgnored() {
-    listing = true;
+    busy = true;
     tools.redraw();
     const ignored = [...skipped.values()].filter((each) => each.list);
     /** @type {Dropped[][]} */
     const lists = [];
     for (const each of ignored) lists.push((await each.list?.()) ?? []);
     for (const { path } of ignored) skipped.delete(path);
-    listing = false;
+    busy = false;
     add(lists.flat());
     document.getElementById("into")?.focus(); // the button that had the focus goes away
   }
@@ -101,8 +103,37 @@ export function importing(collection, files, tools) {
       .sort((a, b) => Number(!a.list) - Number(!b.list))
       .map((each) => ({ path: each.path, text: each.skipped }));
 
+  /** Whether the files may go into the collection. If they would lack its program's vectors, the user decides. */
+  async function isSuitable() {
+    let settings;
+    try {
+      settings = await loadSettings(collection);
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      if (error.code !== "not_found") refusal = error.message;
+      return !refusal;
+    }
+    if (hasPoints(settings)) {
+      refusal =
+        `${collection} holds points of Qdrant's API, and their program couldn't read these files. ` +
+        "Choose another collection. To restore an export of points, use snipctl import.";
+      return false;
+    }
+    if (stop.signal.aborted || !hasOwnVectors(settings)) return true;
+    const warning =
+      `A program makes the vectors of ${collection}. Unless the files have vectors, searches by vector don't find ` +
+      "their texts, and a document that they replace may lose its vectors.";
+    return confirm("Import without the program's vectors?", warning, "Import");
+  }
+
   async function start() {
-    if (listing) return;
+    if (busy) return;
+    [busy, refusal] = [true, ""];
+    tools.redraw();
+    const suitable = await isSuitable();
+    busy = false;
+    tools.redraw();
+    if (!suitable || stop.signal.aborted) return;
     step = "send";
     for (const remark of whySkipped()) leftOut.push(remark);
     try {
@@ -207,7 +238,7 @@ export function importing(collection, files, tools) {
       problems("Files with the same name", superseded),
       problems("Left out", whySkipped()),
       [...skipped.values()].some((each) => each.list) &&
-        h("button", { type: "button", disabled: listing, onclick: () => void addIgnored() }, "Add the ignored files"),
+        h("button", { type: "button", disabled: busy, onclick: () => void addIgnored() }, "Add the ignored files"),
       h("label", { for: "into" }, "Into the collection"),
       h(
         "datalist",
@@ -217,6 +248,7 @@ export function importing(collection, files, tools) {
       h("input", {
         id: "into",
         value: collection,
+        readonly: busy,
         list: "names",
         required: true,
         pattern: "[A-Za-z0-9_][A-Za-z0-9_.\\-]{0,127}",
@@ -228,7 +260,8 @@ export function importing(collection, files, tools) {
           tools.redraw();
         },
       }),
-      h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced."),
+      h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced whole."),
+      refusal && h("p.problem", { role: "alert" }, refusal),
       // A new collection needs this too: rows with ids of their own are only found later if this upload marks them.
       h(
         "label",
@@ -257,7 +290,7 @@ export function importing(collection, files, tools) {
         h("button", { type: "button", onclick: close }, "Cancel"),
         h(
           "button.main",
-          { type: "submit", disabled: found.size === 0 || listing },
+          { type: "submit", disabled: found.size === 0 || busy },
           found.size > 0 ? `Import ${counted(found.size, "file")}` : "Import",
         ),
       ),

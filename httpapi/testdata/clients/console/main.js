@@ -5,56 +5,13 @@
 // URL is a node that everybody may use, TOKEN-URL one that wants the token.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { dropFolder, launch } from "./browser.js";
+import { check, complaints, open, see, shown } from "./pages.js";
 
 const [executablePath, url, tokenURL, token] = process.argv.slice(2);
-const axe = readFileSync(new URL("node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 const browser = await launch(executablePath);
-
-/** Everything that a page wrote to the browser's console: mistakes, and what its security policy stopped. */
-const complaints = [];
-
-async function open(base, options) {
-  // Without motion, because the contrast of what is half faded out is too low.
-  const context = await browser.newContext({
-    viewport: { width: 1280, height: 800 },
-    reducedMotion: "reduce",
-    ...options,
-  });
-  const page = await context.newPage();
-  page.setDefaultTimeout(60_000);
-  page.on("pageerror", (error) => complaints.push(error.stack));
-  page.on("console", (message) => {
-    // The browser reports every answer that is no success, also expected ones.
-    if (message.type() === "error" && !message.text().startsWith("Failed to load resource"))
-      complaints.push(message.text());
-  });
-  page.on("request", (request) => {
-    if (new URL(request.url()).origin !== new URL(base).origin)
-      complaints.push(`a request to ${request.url()}`);
-  });
-  await page.goto(base);
-  return page;
-}
-
-/** Checks contrast, labels, roles and the like, and that nothing is wider than the window. */
-async function check(page, what) {
-  await page.evaluate(axe);
-  const result = await page.evaluate(() =>
-    globalThis.axe.run({ runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa"] }),
-  );
-  const found = result.violations.flatMap((v) =>
-    v.nodes.map((n) => `${v.id}: ${n.html}\n${n.failureSummary}`),
-  );
-  assert.deepEqual(found, [], what);
-  assert.equal(
-    await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
-    true,
-    `${what} scrolls sideways`,
-  );
-}
 
 async function api(method, path, body) {
   const answer = await fetch(`${url}/v1/collections/${path}`, {
@@ -64,14 +21,6 @@ async function api(method, path, body) {
   });
   assert.ok(answer.ok, `${method} ${path}: ${answer.status}`);
   return answer.status === 204 ? undefined : answer.json();
-}
-
-const see = (page, text) => page.getByText(text).first().waitFor();
-
-/** Waits until the page with this first heading is drawn, and has all that it asked the node for. */
-async function shown(page, name) {
-  await page.getByRole("heading", { level: 1, name, exact: true }).waitFor();
-  await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
 }
 
 /** Goes to another place in the console. What is done next must not meet the page before. */
@@ -92,8 +41,9 @@ async function hold(page, method, path) {
 }
 
 // An empty node, and the import of files.
-const page = await open(url);
-await shown(page, "The node is healthy");
+const page = await open(browser, url);
+await shown(page, "Collections");
+await see(page, "The node is healthy");
 await see(page, "There are no collections yet");
 await page.getByRole("button", { name: "Import files" }).click();
 const files = {
@@ -299,7 +249,7 @@ for (const [timezoneId, now] of [
     const chat = { title: `January ${day}`, content: "We met.", created_at: now.replace("-10T", `-${day}T`) };
     await api("PUT", `days/docs/${day}`, chat);
   }
-  const abroad = await open(url, { timezoneId });
+  const abroad = await open(browser, url, { timezoneId });
   await abroad.clock.setFixedTime(new Date(now));
   await go(abroad, "#/days?q=met+yesterday", "days");
   await see(abroad, "Understood the period 2021-01-09 to 2021-01-09.");
@@ -317,13 +267,21 @@ await go(page, "#/notes?q=hoist", "notes");
 await page.locator(".relevance").waitFor();
 const lines = await page.evaluate(() => {
   document.querySelector(".why").style.font = "22px monospace";
-  return [...document.querySelectorAll(".figure > :not(.meter)")].map((part) => {
+  return [...document.querySelectorAll(".relevance > :not(.meter)")].map((part) => {
     const range = document.createRange();
     range.selectNodeContents(part);
     return range.getClientRects().length;
   });
 });
 assert.deepEqual(new Set(lines), new Set([1]));
+
+// A hit has one number, and explains the others on demand.
+const hit = page.locator(".hits > li").first();
+assert.equal((await hit.innerText()).match(/\d\.\d+/g).length, 1);
+await hit.getByRole("button", { name: /Relevance|Weak match/ }).click();
+await hit.getByText("Orders the hits of this search").waitFor();
+assert.match((await hit.locator("dt").allInnerTexts()).join(), /^Relevance [\d.]+,Score [\d.]+,Words [\d.]+$/);
+await check(page, "the numbers of a hit");
 
 // More like this, by words and by the stored vector.
 await page.getByRole("link", { name: "More like this" }).click();
@@ -335,6 +293,21 @@ for (const [id, vector] of Object.entries({ a: [1, 0], far: [0, 1], near: [1, 0.
 await go(page, "#/vectors?like=a&snippet=0", "vectors");
 await see(page, "Similar to a");
 assert.deepEqual(await page.locator("a.hit").allInnerTexts(), ["near", "far"]);
+
+// The first page begins with the collections, and says so above them if the cluster needs attention.
+await go(page, "#/", "Collections");
+await page.getByRole("row", { name: "vectors 3 3 2 cosine by words only" }).waitFor();
+await page.getByRole("row", { name: /^notes \d+ \d+ – – by words only$/ }).waitFor();
+assert.match(await page.locator("main").innerText(), /^Collections[^]*The node is healthy[^]*Writes/);
+await page.route("**/v1/cluster/status*", async (route) => {
+  const json = await (await route.fetch()).json();
+  json.nodes[0].refusing = ["disk_low"];
+  await route.fulfill({ json });
+});
+await page.getByRole("button", { name: "Show the nodes" }).waitFor();
+assert.match(await page.locator("main").innerText(), /^\S+ needs a look[^]*Collections/);
+await check(page, "the first page");
+await page.unrouteAll({ behavior: "wait" });
 
 // The request as code. The shell must run it as it is shown.
 await go(page, `#/notes?q=${encodeURIComponent(`hoist it's "$HOME`)}&typos=off`, "notes");
@@ -420,7 +393,7 @@ const profiles = [
 const profile = async (owner) =>
   (await api("GET", `agents/docs/profile?${new URLSearchParams({ owner_type: "agent", owner_id: owner })}`))
     .snippets[0].content;
-await go(page, "#/", "The node is healthy");
+await go(page, "#/", "Collections");
 await page.getByRole("button", { name: "Import files" }).click();
 await page.locator("input[type=file]").setInputFiles({
   name: "agents.ndjson",
@@ -464,13 +437,13 @@ await shown(page, "agents");
 assert.deepEqual((await api("GET", "agents/docs")).items.map((one) => one.owner.id), ["a1"]);
 
 // A phone, in the dark.
-const phone = await open(`${url}/#/notes?q=%D7%A9%D7%9C%D7%95%D7%9D`, {
+const phone = await open(browser, `${url}/#/notes?q=%D7%A9%D7%9C%D7%95%D7%9D`, {
   viewport: { width: 360, height: 740 },
   colorScheme: "dark",
 });
 await phone.locator("mark").waitFor();
 await check(phone, "the hits on a phone");
-await go(phone, "#/", "The node is healthy");
+await go(phone, "#/", "Collections");
 await phone.getByRole("link", { name: "notes" }).waitFor();
 await check(phone, "the first page on a phone");
 
@@ -510,7 +483,7 @@ for (const [hash, selector] of [
   await go(phone, hash, "paths");
   assert.notEqual(await linesIfWhole(phone.locator(selector, { hasText: longID })), "cut", selector);
 }
-await go(phone, "#/", "The node is healthy");
+await go(phone, "#/", "Collections");
 
 // The node goes away.
 await phone.route("**/*", (route) => route.abort());
@@ -519,7 +492,7 @@ await phone.unroute("**/*");
 await phone.getByRole("alert").first().waitFor({ state: "detached" });
 
 // A file that has become shorter.
-await go(page, "#/", "The node is healthy");
+await go(page, "#/", "Collections");
 for (const [rows, sync, result] of [
   ["r1,one\nr2,two\n", false, "2 documents are in rows."],
   ["r1,one\n", false, "1 document is still stored"],
@@ -570,7 +543,7 @@ assert.doesNotMatch(report, /ended early/);
 assert.equal((await api("GET", "tickets")).documents, 1002);
 
 // A token, which is in no address.
-const guarded = await open(tokenURL);
+const guarded = await open(browser, tokenURL);
 await see(guarded, "This cluster needs a token");
 await guarded.getByLabel("Token").fill("wrong");
 await guarded.keyboard.press("Enter");
@@ -578,7 +551,7 @@ await see(guarded, "The token is wrong");
 await check(guarded, "the sign-in");
 await guarded.getByLabel("Token").fill(token);
 await guarded.keyboard.press("Enter");
-await shown(guarded, "The node is healthy");
+await shown(guarded, "Collections");
 assert.ok(!guarded.url().includes(token));
 await guarded.getByRole("button", { name: "Sign out" }).click();
 await see(guarded, "This cluster needs a token");

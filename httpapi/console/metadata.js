@@ -1,0 +1,73 @@
+// Turns a document's metadata into a text to edit, and the edited text into a patch, without changing anything else.
+
+import { Failure } from "./api.js";
+import { reservedFields } from "./facts.js";
+
+/** @typedef {Record<string, unknown>} Metadata */
+
+/** Newer browsers can keep the digits of a number. TypeScript's library doesn't have these functions yet. */
+const { rawJSON, isRawJSON } = /** @type {any} */ (JSON);
+
+/**
+ * Like JSON.parse, but a number that JavaScript would round, such as a 64-bit id, is written back with its own digits.
+ * @param {string} text
+ */
+export function parseExactly(text) {
+  /** @param {string} _ @param {unknown} value @param {{ source?: string }} [context] */
+  const keepDigits = (_, value, context) =>
+    typeof value === "number" && rawJSON && context?.source !== String(value) ? rawJSON(context?.source) : value;
+  return JSON.parse(text, keepDigits);
+}
+
+/** @param {unknown} value */
+export const print = (value) => JSON.stringify(value ?? {}, null, 2);
+
+/**
+ * The fields that a user sees and edits. A patch of these leaves the links between a fact's versions alone.
+ * @param {Metadata | undefined} metadata
+ */
+export const userFields = (metadata) =>
+  Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !reservedFields.includes(name)));
+
+/**
+ * Returns the merge patch (RFC 7396) for an edit. It throws a Failure if no patch would store exactly the edited text.
+ * @param {string} before @param {string} after
+ */
+export function patchFor(before, after) {
+  /** @type {unknown} */
+  let edited;
+  try {
+    edited = parseExactly(after || "{}");
+  } catch (error) {
+    throw new Failure("invalid_json", `The metadata is not valid JSON: ${/** @type {Error} */ (error).message}`);
+  }
+  if (!isObject(edited)) throw new Failure("invalid_json", 'The metadata must be an object, such as {"lang": "en"}.');
+  if (!rawJSON && before !== after && /\d{16}/.test(after)) {
+    throw new Failure("invalid_json", "This browser rounds numbers with 16 digits or more. Use a newer one.");
+  }
+  return difference(parseExactly(before), edited);
+}
+
+/** @param {Metadata} from @param {Metadata} to @returns {Metadata} */
+function difference(from, to) {
+  // A map, because a field may have the name of an object's built-in property, such as "constructor".
+  const old = new Map(Object.entries(from));
+  /** @type {Map<string, unknown>} */
+  const patch = new Map([...old.keys()].map((name) => [name, null]));
+  for (const [name, value] of Object.entries(to)) {
+    const was = old.get(name);
+    if (JSON.stringify(was) === JSON.stringify(value)) {
+      patch.delete(name);
+    } else if (value === null) {
+      // In a patch, null removes the field.
+      throw new Failure("invalid_json", `The console can't store null in “${name}”. Remove it, or give it a value.`);
+    } else {
+      patch.set(name, isObject(value) ? difference(isObject(was) ? was : {}, value) : value);
+    }
+  }
+  return Object.fromEntries(patch);
+}
+
+/** @param {unknown} value @returns {value is Metadata} */
+export const isObject = (value) =>
+  typeof value === "object" && value !== null && !Array.isArray(value) && !isRawJSON?.(value);
