@@ -154,7 +154,7 @@ RUN_STEPS       := .ci/steps --background '$(COMPUTING_STEPS)'
 
 # test-e2e includes these two steps, so that one go test keeps the machine busy with all their tests.
 E2E_PARTS := test-shards test-upgrade
-# The gate doesn't run test-older, whose tests compile releases from before the last, or test-arm64.
+# The gate doesn't run test-older, whose tests compile releases from before the last, or test-arm64 and test-disk.
 ALL_TEST_STEPS := $(TEST_STEPS) $(FULL_STEPS) $(E2E_PARTS) test-older
 
 lint: setup ## check Go, Python, TypeScript and shell scripts
@@ -200,8 +200,8 @@ GROWN     := $(HARNESSES)/compare/grown
 # that select the tests of the current target. They would fill a screen, so commands that use TESTS aren't echoed. Every
 # test command needs a -run flag: without it, only the tests of the fast steps run (see storage/teststep).
 # make doesn't export its variables to $(shell), so GOTOOLCHAIN is passed on.
-steps = $(or $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' go run $(GOFLAGS_ALL) $(HARNESSES)/steps '$(ALL_TEST_STEPS) test-arm64' $1), \
-	$(error can't select the tests of $@))
+steps = $(or $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' go run $(GOFLAGS_ALL) $(HARNESSES)/steps \
+	'$(ALL_TEST_STEPS) test-arm64 test-disk' $1), $(error can't select the tests of $@))
 TESTS = $(call steps,run $@)
 
 # These unit tests have deadlines that they could miss in the background.
@@ -342,10 +342,10 @@ released-data: setup ## store a data directory of the last release or FROM=v0.1.
 # With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
 # its test. The detector doesn't see into RocksDB, which is C++. The first command leaves out the end-to-end tests,
 # because under the detector each of them needs the whole machine. The second runs them one at a time, and skips those
-# of clients and of older releases.
+# of clients, of older releases and of large disks.
 race: setup ## run the Go tests with the race detector, also against servers built with it
 	go test -race -count 1 -short -timeout 30m -run . $$(go list ./... | grep -vxF $$(go list $(E2E)))
-	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 2h -run . -skip '$(call steps,skip test-clients test-older)' \
+	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 2h -run . -skip '$(call steps,skip test-clients test-older test-disk)' \
 		$(HARNESSES)/proctest $(E2E)
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
 		go test -race -count 1 -timeout 30m -v -run '^TestChaos$$' $(HARNESSES)/chaos
@@ -377,8 +377,11 @@ illness: setup ## make one node at a time ill, while no call may fail; DURATION 
 		go test $(GOFLAGS_ALL) -count 1 -timeout 24h -v -run '^TestOneIllNode$$' $(HARNESSES)/chaos
 
 disk: setup ## fill up disks; RUNS, DISKS="700 700 700" (MiB), PROFILE=small; needs root
-	SNIPDB_DISK_SIZES='$(or $(DISKS),700 700 700)' SNIPDB_DISK_PROFILE=$(PROFILE) \
+	SNIPDB_DISK_SIZES='$(DISKS)' SNIPDB_DISK_PROFILE=$(PROFILE) \
 		go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 3h -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
+
+# This step has the tests that only `make disk` runs, because they fill gigabytes.
+test-disk: disk
 
 crash-matrix: setup ## kill a node at each failpoint; POINT=regexp, PART=2/5, SEED
 	SNIPDB_CRASH_MATRIX=1 SNIPDB_CRASH_SEED=$(RANDOM_SEED) SNIPDB_CRASH_PART=$(PART) \
@@ -484,6 +487,6 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 
 .PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(ALL_TEST_STEPS) race
 .PHONY: manual proto golden released-data fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
-.PHONY: build-snipctl build-arm64 image-files test-arm64 test-host clean
+.PHONY: build-snipctl build-arm64 image-files test-arm64 test-disk test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
 .PHONY: bench-grown bench-illness illness

@@ -29,12 +29,11 @@ const (
 )
 
 // Three nodes fill their disks with their own data. Half of it is deleted, as the runbook says, and that is all it takes
-// to write again. `make disk` sets the sizes of the disks in MiB, and the profile.
+// to write again. `make disk` can set the sizes of the disks in MiB, and the profile.
+//
+//test:disk
 func TestTheWaysOutOfFullDisks(t *testing.T) {
-	sizes := strings.Fields(os.Getenv("SNIPDB_DISK_SIZES"))
-	if len(sizes) == 0 {
-		t.Skip("make disk runs it")
-	}
+	sizes := strings.Fields(cmp.Or(os.Getenv("SNIPDB_DISK_SIZES"), "700 700 700"))
 	for _, way := range []struct {
 		name     string
 		document func(random *rand.ChaCha8) *wire.DocumentInput
@@ -61,12 +60,12 @@ func TestTheWaysOutOfFullDisks(t *testing.T) {
 				deleteOwnerOnLowDisks(t, c, owner)
 			}
 			deleted := time.Now()
-			// The log and the memtables may free enough for a few writes, but not for a tenth of the data.
+			// The log and the memtables may free enough for some writes, but not for a third of the data.
 			random := rand.NewChaCha8([32]byte{1})
-			for again := 0; again < written/10; again += fillBatch {
+			for again := 0; again < written/3; again += fillBatch {
 				awaitWayOut(t, "writes resume", func() error { return putBatch(c, random, way.document) })
 			}
-			t.Logf("%d documents filled the disks; a tenth of them was written again %v after the deletion; "+
+			t.Logf("%d documents filled the disks; a third of them was written again %v after the deletion; "+
 				"the least free space was %d MiB", written, time.Since(deleted).Round(time.Second), leastFree()>>20)
 			awaitWayOut(t, "all nodes have the same data", func() error {
 				if code, out := snipctl(t, c.Nodes, "check", "consistency", "--deep"); code != 0 {
