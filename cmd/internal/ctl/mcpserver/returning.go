@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -14,13 +15,17 @@ import (
 // see that the old home is waiting, or it can't keep it from coming back. So every tool that shows a temporary memory
 // also shows the memories that will return after it.
 
-// maxWaiting is how many of an owner's waiting memories a call reads.
+// maxWaiting is how many of an owner's waiting memories one read returns.
 const maxWaiting = 100
 
-// waitingFilter selects the facts that are suspended by one of some ids, and all replaced notes, which are the
-// documents that remember didn't write. Ids can't select those, because a note may link to a former version.
-const waitingFilter = `{"$or":[{"_snipdb_replaced_text.suspended_by":{"$in":%s}},` +
-	`{"_snipdb_replaced_text.needs_successor":true}]}`
+// waitingFilters take a list of ids. The first selects the facts that are suspended by one of them, and the notes that
+// link to one. Notes are the documents that remember didn't write. A note may also link to a former version, so the
+// second filter selects all other replaced notes. They are read separately, so that they can't crowd the first out.
+var waitingFilters = []string{
+	`{"$or":[{"_snipdb_replaced_text.suspended_by":{"$in":%[1]s}},` +
+		`{"_snipdb_replaced_text.needs_successor":true,"_snipdb_replaced_by":{"$in":%[1]s}}]}`,
+	`{"_snipdb_replaced_text.needs_successor":true,"_snipdb_replaced_by":{"$nin":%[1]s}}`,
+}
 
 // returningMemory is a memory that is current again when a temporary one expires.
 type returningMemory struct {
@@ -59,10 +64,11 @@ func (m *memories) willReturn(ctx context.Context, c caller, facts []wire.Fact, 
 			anyChangeable = anyChangeable || m.mayChange(f.Owner)
 		}
 	}
-	if anyShown {
+	advised := strings.Contains(out.Note, "will never be true again") // by the node, in its response to remember
+	if anyShown && !advised {
 		out.note("the memories in will_return are current again when the temporary one expires")
 	}
-	if anyChangeable && !m.readOnly {
+	if anyChangeable && !m.readOnly && !advised {
 		out.note("if one of them will never be true again, call forget with its id, which keeps the temporary memory")
 	}
 	if incomplete {
@@ -85,21 +91,25 @@ func (m *memories) readWaiting(
 		expiries[f.ID] = f.ExpiresAt
 	}
 	list, _ := json.Marshal(ids) // can't fail for strings
-	request := wire.RecallInput{
-		Owner: owner, Filter: fmt.Appendf(nil, waitingFilter, list), History: true, Limit: new(maxWaiting),
-	}
-	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
-	if err != nil {
-		return nil, false, err
+	for _, filter := range waitingFilters {
+		request := wire.RecallInput{
+			Owner: owner, Filter: fmt.Appendf(nil, filter, list), History: true, Limit: new(maxWaiting),
+		}
+		found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
+		if err != nil {
+			return nil, false, err
+		}
+		waiting = append(waiting, found.Facts...)
+		more = more || found.More
 	}
 	// A request without an owner also finds the memories of all owners, who may use the same ids.
 	isOthers := func(f wire.Fact) bool { return !remote.SameOwner(f.Owner, owner) }
-	waiting = slices.DeleteFunc(found.Facts, func(f wire.Fact) bool {
+	waiting = slices.DeleteFunc(waiting, func(f wire.Fact) bool {
 		return isOthers(f) || !slices.Contains(ids, f.CurrentID)
 	})
 
 	// A note waits for its direct successor. If that is a former version, it may be permanent, as a suspended fact is.
-	request = wire.RecallInput{Owner: owner, History: true, MaxTextBytes: 1}
+	request := wire.RecallInput{Owner: owner, History: true, MaxTextBytes: 1}
 	for _, f := range waiting {
 		if f.ReplacedBy != f.CurrentID {
 			request.IDs = append(request.IDs, f.ReplacedBy)
@@ -118,5 +128,5 @@ func (m *memories) readWaiting(
 		returnsAt := expiries[f.ReplacedBy]
 		return returnsAt == nil || f.ExpiresAt != nil && !f.ExpiresAt.After(returnsAt.Time)
 	}
-	return slices.DeleteFunc(waiting, neverReturns), found.More, nil
+	return slices.DeleteFunc(waiting, neverReturns), more, nil
 }

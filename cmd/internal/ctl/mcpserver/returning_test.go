@@ -2,6 +2,7 @@ package mcpserver_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -44,7 +45,7 @@ func moveDuringATrip(m memoryTest) {
 	porto := a.replace("Home Porto", a.remember("Faro"))
 	trip := toolInput{"text": "Rome", "days": 7, "replaces": []string{porto, a.remember("Office")}}
 	a.seesReturning("remember", trip, "Home Porto", "Office")
-	rome := a.stores(toolInput{"text": "Rome", "days": 7}, forgetAdvice)
+	rome := a.stores(toolInput{"text": "Rome", "days": 7}, "will never be true again")
 	a.seesReturning("read", toolInput{"id": rome}, "Home Porto", "Office")
 	for _, search := range []toolInput{{}, {"query": "home"}, {"query": "Rome"}, {"history": true}} {
 		a.seesReturning("search", search, "Home Porto", "Office")
@@ -79,9 +80,27 @@ func notesWillReturn(m memoryTest) {
 	a.has("Porto", "lasting", "older>Porto")
 }
 
+func TestReplacedNotesDoNotHideAReturningMemory(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	a := m.agent()
+	rome := a.stores(toolInput{"text": "Rome", "days": 7, "replaces": a.remember("Porto")}, "!"+forgetAdvice)
+	for group := range 11 {
+		var notes []string
+		for i := range 10 {
+			id := fmt.Sprint("note-", group, "-", i)
+			m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), toolInput{"content": id}, nil)
+			notes = append(notes, id)
+		}
+		a.stores(toolInput{"text": fmt.Sprint("Summary ", group), "replaces": notes})
+	}
+	a.seesReturning("read", toolInput{"id": rome}, "Porto")
+}
+
 func TestReturningMemoriesStayWithTheirOwner(t *testing.T) {
 	t.Parallel()
 	m := newMemoryTest(t)
+	m.addShard()
 	m.create(toolInput{"ids": wire.IDsPerOwner})
 	everybody := m.agent()
 	agents := map[string]*agent{"Ana's": m.agent(ownedBy("ana")), "Ben's": m.agent(ownedBy("ben")), "Nobody's": everybody}
