@@ -34,6 +34,8 @@ const perPage = 100;
 const changedNow = "Somebody changed the document just now. Look at it again before you delete.";
 /** How many times a document is read again if it keeps changing while it loads. */
 const maxReads = 5;
+/** How long the page waits for the collection's settings before it shows the document without them. */
+const settingsWaitMs = 500;
 /** The page lists so many fields of the metadata, and so many characters of each. A browser is slow to lay out more. */
 const mostFields = 100;
 const mostFieldChars = 2000;
@@ -76,6 +78,7 @@ export function documentPage(collection, id, params, tools) {
   let settingsFailure;
   /** A point's program reads the payload and has made the vector, so a change here would leave them out of step. */
   const mayEdit = () => settings !== undefined && !hasPoints(settings);
+  const mayOnlyRead = () => settingsFailure?.code === "forbidden";
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
@@ -149,7 +152,8 @@ export function documentPage(collection, id, params, tools) {
       all.push(...page.items);
       from = page.next_cursor;
     } while (from && all.length <= last);
-    await Promise.all([readVersions(head), readSettings()]);
+    const patience = new Promise((resolve) => setTimeout(resolve, settingsWaitMs));
+    await Promise.all([readVersions(head), Promise.race([readSettings(), patience])]);
     if (version !== before && !anyway) return false;
     [doc, snippets, cursor] = [head, all, from];
     version++;
@@ -171,6 +175,7 @@ export function documentPage(collection, id, params, tools) {
       if (!(error instanceof Failure)) throw error;
       settingsFailure = error;
     }
+    if (open) redraw();
   }
 
   /** Reads the document without its snippets. */
@@ -478,9 +483,10 @@ export function documentPage(collection, id, params, tools) {
 
   function whyNoEdits() {
     if (settings) return "This is a point of Qdrant's API. Change it in its program, which also makes its vector.";
-    if (settingsFailure?.code === "forbidden") return "Your token may only read.";
+    if (!settingsFailure) return "Reading the collection's settings …";
+    if (mayOnlyRead()) return "Your token may only read.";
     const retry = h("button.link", { type: "button", onclick: () => load() }, "Try again");
-    return [`Editing needs the collection's settings. ${settingsFailure?.message} `, retry];
+    return [`Editing needs the collection's settings. ${settingsFailure.message} `, retry];
   }
 
   /** @param {Document} now */
@@ -524,7 +530,7 @@ export function documentPage(collection, id, params, tools) {
             { type: "button", made: refocus(), onclick: () => changeDetails(now) },
             "Edit title and metadata",
           ),
-        settings && h("button.danger", { type: "button", onclick: removeDocument }, "Delete"),
+        !mayOnlyRead() && h("button.danger", { type: "button", onclick: removeDocument }, "Delete"),
       ),
       h(
         "dl.facts",
@@ -773,12 +779,18 @@ const revisionOf = (response) => Number(/\d+/.exec(response.headers.get("ETag") 
 const askExactly = async (path, options) => parse((await send(path, options)).text, parseExactly);
 
 /**
- * A text field turns Windows' line ends into "\n", so this puts them back.
+ * A text field turns all line ends into "\n", so this puts them back. An unchanged line gets its own end again.
  * @param {string} base @param {string} text
  */
 function withLineEndsOf(base, text) {
   const isWindows = base.includes("\r\n") && !/(?<!\r)\n/.test(base);
-  return isWindows ? text.replace(/\r?\n/g, "\r\n") : text;
+  const plain = (/** @type {string} */ line) => line.replace(/\r\n?$/, "\n");
+  const linesOf = (/** @type {string} */ whole) => whole.match(/[^\r\n]*(\r\n?|\n|$)/g) ?? [];
+  const originals = new Map(linesOf(base).map((line) => [plain(line), line]));
+  return linesOf(text)
+    .map(plain)
+    .map((line) => originals.get(line) ?? (isWindows ? line.replace("\n", "\r\n") : line))
+    .join("");
 }
 
 /** @param {string} text */

@@ -238,6 +238,12 @@ async function exactValues(user) {
   await user.save("one\nthree");
   await user.saved();
   assert.equal(JSON.parse(await stored()).snippets[0].content, "one\r\nthree");
+
+  await api("PUT", path, `{"content": "one\\r\\ntwo\\nthree"}`);
+  await page.reload();
+  await user.save("one\ntwo\nfour");
+  await user.saved();
+  assert.equal(JSON.parse(await stored()).snippets[0].content, "one\r\ntwo\nfour");
 }
 
 /** An owner's token gets the settings with a PUT, which must not create what the user only looks for. */
