@@ -73,7 +73,7 @@ func (l *leadership) trimResults(ctx context.Context) {
 	}
 	l.takeResultLimit() // one from an earlier term may be for a disk that is no longer low
 	var limit uint64
-	var warned time.Time
+	var warned, complained time.Time
 	for more := false; ctx.Err() == nil; {
 		if newer, ok := l.takeResultLimit(); ok {
 			limit = newer
@@ -85,7 +85,12 @@ func (l *leadership) trimResults(ctx context.Context) {
 			}
 		}
 		var trimmed uint32
-		trimmed, more = l.trimStep(ctx, limit)
+		var err error
+		trimmed, more, err = l.trimStep(ctx, limit)
+		if err != nil && ctx.Err() == nil && time.Since(complained) >= trimWarningInterval {
+			complained = time.Now()
+			l.log.Warn("trimming the stored responses failed; it will be retried", "error", err)
+		}
 		l.metrics.trimmedResults.Add(float64(trimmed))
 		if trimmed > 0 && time.Since(warned) >= trimWarningInterval {
 			warned = time.Now()
@@ -96,19 +101,18 @@ func (l *leadership) trimResults(ctx context.Context) {
 }
 
 // trimStep proposes at most one command, and returns how many results that has trimmed. more says that the next step is
-// due at once.
-func (l *leadership) trimStep(ctx context.Context, limit uint64) (trimmed uint32, more bool) {
+// due at once. The error is from reading the results: a failed proposal is logged where it fails.
+func (l *leadership) trimStep(ctx context.Context, limit uint64) (trimmed uint32, more bool, _ error) {
 	if limit == 0 {
-		return 0, false
+		return 0, false, nil
 	}
 	trim, more, err := l.resultsToTrim(ctx, limit)
 	if err != nil {
-		l.log.Debug("the stored responses can't be read", "error", err)
-		return 0, false
+		return 0, false, err
 	}
 	if trim == nil {
-		return 0, more
+		return 0, more, nil
 	}
 	result, err := l.proposals.system(ctx, "trim stored responses", trim)
-	return result.GetUpdated(), more && err == nil && result.GetOutcome().Applied()
+	return result.GetUpdated(), more && err == nil && result.GetOutcome().Applied(), nil
 }
