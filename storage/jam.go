@@ -89,6 +89,14 @@ func (db *DB) isBehind(cf int) bool {
 	return db.limits.compactionPressure(cf, db.familyStats(cf)) > harmlessPressure
 }
 
+// compactionPressure returns the highest pressure that the compactions of any column family cause.
+func (db *DB) compactionPressure() (highest float64) {
+	for cf := range familyCount {
+		highest = max(highest, db.limits.compactionPressure(cf, db.familyStats(cf)))
+	}
+	return highest
+}
+
 func (db *DB) liftStalls(cf int, lift bool) {
 	values := stallsLifted
 	if !lift {

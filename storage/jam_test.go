@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -60,6 +61,32 @@ func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
 	shared.SetRoom(gib)
 	eventually(t, "the stalls are back", func() bool {
 		return !jammed() && !db.isBehind(cfMeta) && rocksOption(t, db, cfMeta, "level0_stop_writes_trigger") == "5"
+	})
+}
+
+//test:long
+func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
+	t.Parallel() // it mostly waits for the watcher
+	st := openStore(t, filepath.Join(smallDisk(t, 128*mib), "state"), small())
+	db, release := st.DB()
+	defer release()
+	db.shared.SetRoom(0)
+	flushUntil := func(done func() bool) {
+		for i := 0; !done(); i++ {
+			putSystem(t, db, "k", fmt.Sprint(i))
+			must(t, db.Flush())
+		}
+	}
+	flushUntil(func() bool { return db.isBehind(cfMeta) })
+	eventually(t, "the jam is reported", db.jammed.Load)
+	db.opts.DiskLowBytes = db.leftBytes()
+	if _, err := st.Reclaim(t.Context(), 0); !errors.Is(err, errNoRoom) {
+		t.Errorf("while most writes pass: %v", err)
+	}
+	flushUntil(func() bool { return db.compactionPressure() >= 1 })
+	eventually(t, "the jam ends", func() bool {
+		_, err := st.Reclaim(t.Context(), 0)
+		return err == nil && !db.isBehind(cfMeta)
 	})
 }
 

@@ -29,7 +29,11 @@ const (
 )
 
 // lackOfRoom is errNoRoom with the most free space that is missing for the next step.
-type lackOfRoom struct{ bytes int64 }
+type lackOfRoom struct {
+	bytes int64
+	// afterProgress says that earlier steps of the same column family have succeeded.
+	afterProgress bool
+}
 
 func (e *lackOfRoom) Error() string {
 	return fmt.Sprintf("%v: free up to %d MiB more on the disk, or enlarge it", errNoRoom, e.bytes/mib+1)
@@ -42,6 +46,7 @@ func (db *DB) compactInSteps(ctx context.Context, families []int, floor int64) e
 	var first error
 	for _, cf := range families { // also after an error: a smaller family may still fit
 		room := db.roomAbove(floor)
+		backlog := db.backlog(cf)
 		err := db.withStepsOf(cf, room/stepsPerRound, func() error {
 			return db.compactAbove(ctx, floor, func() error {
 				if cf == cfVectors {
@@ -51,8 +56,10 @@ func (db *DB) compactInSteps(ctx context.Context, families []int, floor int64) e
 			})
 		})
 		if errors.Is(err, errNoRoom) {
-			// roomAbove keeps up to a quarter of new space back.
-			err = &lackOfRoom{bytes: max(db.largestStep(cf)-room, mib) * 4 / 3}
+			err = &lackOfRoom{
+				bytes:         max(db.largestStep(cf)-room, mib) * 4 / 3, // roomAbove keeps a quarter of new space back
+				afterProgress: db.backlog(cf)+leastProgress <= backlog,
+			}
 			db.awaitRest(ctx, cleanupTimeout, func() bool { return db.leftBytes() > floor })
 		}
 		if first == nil {
@@ -81,11 +88,14 @@ func (db *DB) withStepsOf(cf int, bytes int64, compact func() error) error {
 // compactAlone runs manual compactions without RocksDB's check of the room, which demands room for a step's whole input,
 // even if all of it is deleted. compact must watch the free space itself. Nothing would watch RocksDB's own compactions,
 // so they are off meanwhile. Both come back before compactAlone returns, so it is only for a node that refuses writes.
-func (db *DB) compactAlone(ctx context.Context, compact func() error) (err error) {
+// It ends early, and without an error, once relieved returns true.
+func (db *DB) compactAlone(ctx context.Context, compact func() error, relieved func() bool) (err error) {
 	db.compactsAlone.Store(true)
 	defer func() {
 		db.shared.suspendRoom(false)
-		err = errors.Join(err, db.setAutoCompactions(true))
+		if failed := db.setAutoCompactions(true); failed != nil {
+			err = errors.Join(err, failed)
+		}
 		db.compactsAlone.Store(false)
 	}()
 	if err := db.setAutoCompactions(false); err != nil {
@@ -96,16 +106,14 @@ func (db *DB) compactAlone(ctx context.Context, compact func() error) (err error
 		return ctx.Err() // it is at work, and the next round may find it done
 	}
 	db.shared.suspendRoom(true)
-	// With much more space, as on an enlarged disk, the round could take long, and writes need RocksDB's compactions.
-	plenty := db.leftBytes() + max(db.opts.DiskLowBytes, leastRelief)
-	relieved := false
+	ended := false
 	stop := db.watchCompaction(func() bool {
-		relieved = db.leftBytes() > plenty
-		return !relieved
+		ended = relieved()
+		return !ended
 	})
 	err = compact()
 	stop()
-	if relieved {
+	if ended {
 		return ctx.Err()
 	}
 	return err
@@ -137,11 +145,14 @@ func (db *DB) awaitRest(ctx context.Context, timeout time.Duration, enough func(
 	return true
 }
 
-// backlog returns the bytes of all files, and counts a table file once more for each level that it has yet to descend.
-func (db *DB) backlog() uint64 {
-	sum := db.allFileBytes()
+// backlog returns the bytes of a family's files, and counts a table file once more for each level that it has yet to
+// descend.
+func (db *DB) backlog(cf int) uint64 {
+	sum := db.fileBytes(cf)
 	for _, f := range db.n.db.GetLiveFilesMetaData() {
-		sum += uint64(f.Size) * uint64(lastLevel-f.Level)
+		if familyOf(&f) == cf {
+			sum += uint64(f.Size) * uint64(lastLevel-f.Level)
+		}
 	}
 	return sum
 }

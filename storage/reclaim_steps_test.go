@@ -129,6 +129,7 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 	}
 }
 
+//test:long
 func TestARoundWithoutRoomSaysWhatIsMissing(t *testing.T) {
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	w.makeLow(-mib)
@@ -152,7 +153,7 @@ func TestRocksDBGetsItsCompactionsBack(t *testing.T) {
 	for name, compact := range map[string]func(cancel func()) error{
 		"an error":       func(func()) error { return failure },
 		"a cancellation": func(cancel func()) error { cancel(); return failure },
-		"a restored snapshot": func(func()) error {
+		"the opening of a snapshot's database": func(func()) error {
 			other, err := Open(t.TempDir(), small(), w.db.shared)
 			must(t, err)
 			if w.db.shared.roomSuspended {
@@ -167,7 +168,7 @@ func TestRocksDBGetsItsCompactionsBack(t *testing.T) {
 				t.Errorf("before %s, RocksDB has its compactions or their limit", name)
 			}
 			return w.db.withStepsOf(cfDocs, kib, func() error { return compact(cancel) })
-		})
+		}, func() bool { return false })
 		cancel()
 		if !errors.Is(err, failure) {
 			t.Errorf("%s: %v", name, err)
@@ -188,6 +189,24 @@ func TestAFewLargeDocumentsCountByTheirBytes(t *testing.T) {
 	outlook, err = w.ReclaimOutlook()
 	if err != nil || outlook.Waste < 6*mib || outlook.Waste > 10*mib {
 		t.Errorf("after deleting 8 MiB: %+v, %v", outlook, err)
+	}
+}
+
+func TestWasteIsSampledThroughoutAFile(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	must(t, w.db.setOption(cfDocs, "target_file_size_base", "67108864"))
+	must(t, w.db.setOption(cfDocs, "max_compaction_bytes", "1073741824"))
+	w.add("note", 60_000, 2) // merges all documents into one file
+	w.makeLow(32 * mib)
+	w.deleteIf(func(i int) bool { return i < 8 })
+	outlook, err := w.ReclaimOutlook()
+	if err != nil || outlook.Due {
+		t.Errorf("after deleting the first 128 KiB: %+v, %v", outlook, err)
+	}
+	w.deleteIf(func(i int) bool { return i >= 256 && i < 768 })
+	outlook, err = w.ReclaimOutlook()
+	if err != nil || !outlook.Due || outlook.Waste < 6*mib || outlook.Waste > 10*mib {
+		t.Errorf("after deleting 8 MiB in the middle: %+v, %v", outlook, err)
 	}
 }
 

@@ -4,6 +4,8 @@ package storage
 import "C"
 
 import (
+	"bytes"
+	"math/big"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -19,9 +21,11 @@ import (
 // estimates needs a record of deletions, so they also work after a restart, and for range deletions.
 
 const (
-	// A sample reads sampleBytes from each of at most sampledFiles table files.
-	sampleBytes  = 128 * kib
-	sampledFiles = 32
+	// An estimate reads sampleCount samples of sampleBytes each.
+	sampleBytes = 128 * kib
+	sampleCount = 32
+	// bisectedKeyBytes is how many bytes of a key the search for a sample's position considers.
+	bisectedKeyBytes = 96
 )
 
 // waste is an estimate, in bytes.
@@ -79,9 +83,8 @@ func (db *DB) countedWaste() (w waste, err error) {
 	return w, nil
 }
 
-// sampledWaste looks the first rows of some table files up in the database, and so finds the dead ones. It chooses the
-// files by systematic sampling, with a probability that is proportional to their size. It leaves out the vectors, whose
-// rows are equally large.
+// sampledWaste looks some rows of the table files up in the database, and so finds the dead ones. It uses systematic
+// sampling by bytes. It leaves out the vectors, whose rows are equally large.
 func (db *DB) sampledWaste() (byFamily [familyCount]uint64) {
 	files := slices.DeleteFunc(db.n.db.GetLiveFilesMetaData(), func(f grocksdb.LiveFileMetadata) bool {
 		return familyOf(&f) == cfVectors
@@ -90,23 +93,69 @@ func (db *DB) sampledWaste() (byFamily [familyCount]uint64) {
 	for _, f := range files {
 		total += f.Size
 	}
-	// Lay the files end to end, and choose those that cover the middle of an interval.
-	interval := total/sampledFiles + 1
+	// Lay the files end to end, and take a sample in the middle of each interval.
+	interval := total/sampleCount + 1
+	position := interval / 2
 	for _, f := range files {
 		start := end
 		end += f.Size
-		if points := (end+interval/2)/interval - (start+interval/2)/interval; points > 0 {
-			byFamily[familyOf(&f)] += uint64(db.deadShare(&f) * float64(points*interval))
+		for ; position < end; position += interval {
+			from := db.keyAt(&f, float64(position-start)/float64(f.Size))
+			byFamily[familyOf(&f)] += uint64(db.deadShare(&f, from) * float64(interval))
 		}
 	}
 	return byFamily
 }
 
-// deadShare returns the share of a table file's first bytes that is waste.
-func (db *DB) deadShare(f *grocksdb.LiveFileMetadata) float64 {
+// keyAt returns a key that lies about that share of the bytes into a table file's range. RocksDB can only say how many
+// bytes lie before a key, so this bisects the keys as if they were numbers.
+func (db *DB) keyAt(f *grocksdb.LiveFileMetadata, share float64) []byte {
+	bytesBefore := func(key []byte) uint64 {
+		if bytes.Compare(key, f.SmallestKey) <= 0 {
+			return 0
+		}
+		span := []grocksdb.Range{{Start: f.SmallestKey, Limit: key}}
+		sizes, err := db.n.db.GetApproximateSizesCF(db.n.families[familyOf(f)].h, span)
+		if err != nil {
+			return 0
+		}
+		return sizes[0]
+	}
+	numberOf := func(key []byte) *big.Int {
+		padded := make([]byte, bisectedKeyBytes)
+		copy(padded, key)
+		return new(big.Int).SetBytes(padded)
+	}
+	keyOf := func(number *big.Int) []byte { return number.FillBytes(make([]byte, bisectedKeyBytes)) }
+
+	lo, hi := numberOf(f.SmallestKey), numberOf(f.LargestKey)
+	below, above := uint64(0), bytesBefore(f.LargestKey)
+	target := uint64(share * float64(above))
+	found := f.SmallestKey
+	for above-below > sampleBytes {
+		middle := new(big.Int).Add(lo, hi)
+		middle.Rsh(middle, 1)
+		if middle.Cmp(lo) == 0 { // a single row is larger than a sample
+			break
+		}
+		// A compaction may change the sizes meanwhile, so they are kept within the bounds.
+		key := keyOf(middle)
+		if before := min(max(bytesBefore(key), below), above); before <= target {
+			lo, below, found = middle, before, key
+		} else {
+			hi, above = middle, before
+		}
+	}
+	return found
+}
+
+// deadShare returns the share of waste in a sample of a table file, which begins at the key from.
+func (db *DB) deadShare(f *grocksdb.LiveFileMetadata, from []byte) float64 {
 	path := filepath.Join(db.dir, f.Name)
-	text := (*C.char)(unsafe.Pointer(unsafe.StringData(path)))
-	return float64(C.snip_dead_share(db.n.rocks(), db.n.cf(familyOf(f)), text, C.size_t(len(path)), sampleBytes))
+	pathText := (*C.char)(unsafe.Pointer(unsafe.StringData(path)))
+	fromText := (*C.char)(unsafe.Pointer(unsafe.SliceData(from)))
+	return float64(C.snip_dead_share(db.n.rocks(), db.n.cf(familyOf(f)),
+		pathText, C.size_t(len(path)), fromText, C.size_t(len(from)), sampleBytes))
 }
 
 // familyOf returns the column family of a table file.

@@ -52,7 +52,8 @@ func (s *server) keepReclaiming(ctx context.Context) {
 		case achieved: // pause as long as the compaction took, so that it runs at most half of the time
 			backoff = reclaimInterval
 			seen = prospects{}
-			pause = max(reclaimInterval, time.Since(begun))
+			awaitBetterProspects(ctx, time.Since(begun), s.pressingProspects(), s.pressingProspects)
+			pause = 0
 		default: // the attempt was in vain, and so is the next one unless something changes
 			backoff = min(2*backoff, maxReclaimBackoff)
 			seen = awaitBetterProspects(ctx, max(backoff, time.Since(begun)), seen, s.prospects)
@@ -73,10 +74,18 @@ func (s *server) prospects() prospects {
 	return prospects{outlook, s.needsSpace()}
 }
 
+// pressingProspects returns empty prospects while nobody waits for space, so that deletions then end no pause.
+func (s *server) pressingProspects() prospects {
+	if p := s.prospects(); p.needsSpace || p.Wanted {
+		return p
+	}
+	return prospects{}
+}
+
 // betterThan reports whether an attempt may succeed although one with the earlier prospects was in vain.
 func (p prospects) betterThan(earlier prospects) bool {
 	noticeable := max(p.Mark/noticeableShare, leastGain)
-	return p.Wanted || p.needsSpace && !earlier.needsSpace ||
+	return p.Wanted || p.Due && !earlier.Due || p.needsSpace && !earlier.needsSpace ||
 		p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)
 }
 

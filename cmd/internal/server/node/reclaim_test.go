@@ -19,6 +19,7 @@ func TestBetterProspectsEndTheLongestBackoff(t *testing.T) {
 		"a deletion":        {func(p *prospects) { p.Waste += 5 * mib }, true},
 		"more free space":   {func(p *prospects) { p.Left += 5 * mib }, true},
 		"a refused purge":   {func(p *prospects) { p.Wanted = true }, true},
+		"a jam":             {func(p *prospects) { p.Due = true }, true},
 		"a refused write":   {func(p *prospects) { p.needsSpace = true }, true},
 		"a truncated log":   {func(p *prospects) { p.Left += mib }, false},
 		"less free space":   {func(p *prospects) { p.Left -= 30 * mib }, false},
