@@ -196,9 +196,9 @@ export function list(redraw, add) {
         all.size > 0 && find(),
         h("button", { type: "button", onclick: add }, "Import files"),
       ),
-      failure?.code === "forbidden"
-        ? byName()
-        : failure && !live.failure && h("p.problem", { role: "alert" }, failure.message),
+      failure && failure.code !== "forbidden" && !live.failure && h("p.problem", { role: "alert" }, failure.message),
+      // The list needs all shards, but the documents of a healthy one can be read.
+      failure && (failure.code === "forbidden" || (all.size === 0 && !live.failure)) && byName(failure),
       !failure && !complete && all.size === 0 && !live.failure && h("p.empty", null, "Reading …"),
       complete && all.size === 0 && nothing(add),
       all.size > 0 && found.length === 0 && h("p.empty", null, `No collection has “${part}” in its name.`),
@@ -275,7 +275,8 @@ function nothing(add) {
 }
 
 /** For a token that may use some collections, but not list them. */
-function byName() {
+function byName(/** @type {Failure} */ failure) {
+  const why = failure.code === "forbidden" && "Your token is for some collections or for one owner, so there is no list. ";
   return h(
     "form.byname",
     {
@@ -285,11 +286,7 @@ function byName() {
         location.hash = `#/${field.value.trim()}`;
       },
     },
-    h(
-      "p",
-      null,
-      "Your token is for some collections or for one owner, so there is no list. Which collection do you want to open?",
-    ),
+    h("p", null, why, "Which collection do you want to open?"),
     h("label", { for: "name" }, "Collection"),
     h("input", { id: "name", required: true, spellcheck: "false", autocomplete: "off" }),
     h("button.main", { type: "submit" }, "Open"),

@@ -372,6 +372,8 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Snippet} snippet */
   async function removeSnippet(snippet) {
     if (!doc) return;
+    // A fact without a text would still be current, and hide the facts that it has replaced.
+    if (doc.snippet_count === 1 && doc.metadata.text_sha256) return removeDocument();
     const what = h("bdi", null, excerpt(snippet.content));
     if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, doc)))) return;
     // What was saved or read while the question was open may have moved it.

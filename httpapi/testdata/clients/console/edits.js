@@ -201,13 +201,15 @@ async function lifetimes(user) {
   await page.getByLabel("Text of snippet 1").fill("Ana lives in Porto.");
   await button("Cancel").click();
   await button("Delete snippet 1").click();
-  await answer("This former version becomes current at once", "Cancel");
+  await answer("Delete this document?", "Cancel"); // a fact has no use without its text
   assert.deepEqual((await recall()).map((fact) => fact.id), [rome.id]);
 
   await go(`${name}/${rome.id}`, "Ana is in Rome.");
   const details = await page.locator("dl.facts").innerText();
   assert.match(details, /Expires\s+in 5 days.*\s+Then current again\s+.*Porto.\s+Id/);
   await button("Delete").click();
+  await answer("“Ana lives in Porto.” becomes current at once.", "Cancel");
+  await button("Delete snippet 1").click();
   await answer("“Ana lives in Porto.” becomes current at once.", "Cancel");
   await save("Ana is in Roma.");
   await answer("it counts as your own document", "Save anyway");
