@@ -19,4 +19,9 @@ func TestALostFilterIndexIsReported(t *testing.T) {
 	if got.Verdict != Warn || !explained {
 		t.Errorf("%+v", got)
 	}
+	status.Nodes[0].Storage.WithoutFilterIndex = []string{"a", "b", "c", "d", "e"}
+	got = find(t, Nodes(status), "filter index", "n1")
+	if !strings.HasSuffix(got.Found, "a, b, c and 2 more") || !strings.Contains(got.Advice, "without_filter_index") {
+		t.Errorf("with many collections: %+v", got)
+	}
 }
