@@ -79,8 +79,13 @@ func (db *DB) compactAbove(ctx context.Context, floor int64, compact func() erro
 	if err != nil && reason != nil { // RocksDB only says that the compaction was paused
 		return reason
 	}
-	if err != nil && strings.Contains(err.Error(), "Compaction too large") { // RocksDB's own check of the room
+	if isTooLarge(err) {
 		return errNoRoom
 	}
 	return err
+}
+
+// isTooLarge reports whether RocksDB's own check of the room has refused a compaction.
+func isTooLarge(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "Compaction too large")
 }
