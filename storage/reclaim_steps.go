@@ -12,8 +12,8 @@ import (
 	"github.com/linxGnu/grocksdb"
 )
 
-// This file fits a manual compaction into little room. RocksDB divides such a compaction into steps, each of which merges
-// some files of one level into the next. A finished step stays, also if a later one is cancelled.
+// This file fits a manual compaction into little room. RocksDB divides such a compaction into steps, each of which
+// merges some files of one level into the next. A finished step stays, also if a later one is cancelled.
 
 const (
 	// stepsPerRound is how many steps should fit into the room, so that little is lost with the one that is cancelled.
@@ -70,8 +70,8 @@ func (db *DB) compactInSteps(ctx context.Context, families []int, floor int64) e
 }
 
 // withStepsOf limits the input of a family's compactions while compact runs. The limit also makes RocksDB cut each file
-// that it writes, so that the step which takes that file on overlaps no more. A step has at least one file, and all files
-// that this one overlaps in the next level.
+// that it writes, so that the step which takes that file on overlaps no more. A step has at least one file, and all
+// files that this one overlaps in the next level.
 func (db *DB) withStepsOf(cf int, bytes int64, compact func() error) error {
 	const name = "max_compaction_bytes"
 	usual := usualStepFiles * int64(db.configured.value("target_file_size_base", cf).num)

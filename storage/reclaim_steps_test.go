@@ -210,6 +210,22 @@ func TestWasteIsSampledThroughoutAFile(t *testing.T) {
 	}
 }
 
+//test:long
+func TestASampleHitsALargeRowAmongSmallOnes(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 256*mib))
+	must(t, w.db.setOption(cfDocs, "target_file_size_base", "67108864"))
+	must(t, w.db.setOption(cfDocs, "max_compaction_bytes", "1073741824"))
+	for group := range 8 {
+		w.add(fmt.Sprint("e", group, "-large"), 1, 900*kib)
+		w.add(fmt.Sprint("e", group, "-small"), 10, 16*kib)
+	}
+	w.makeLow(32 * mib)
+	w.deleteIf(func(i int) bool { return strings.Contains(w.docs[i].ID, "large") })
+	if outlook, err := w.ReclaimOutlook(); err != nil || outlook.Waste < 4*mib {
+		t.Errorf("after deleting 7 MiB: %+v, %v", outlook, err)
+	}
+}
+
 func TestAPurgeWithoutRoomGetsAnOrdinaryCompaction(t *testing.T) {
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	w.add("note", 60_000, 2)

@@ -788,10 +788,16 @@ function withLineEndsOf(base, text) {
   const isWindows = base.includes("\r\n") && !/(?<!\r)\n/.test(base);
   const plain = (/** @type {string} */ line) => line.replace(/\r\n?$/, "\n");
   const linesOf = (/** @type {string} */ whole) => whole.match(/[^\r\n]*(\r\n?|\n|$)/g) ?? [];
-  const originals = new Map(linesOf(base).map((line) => [plain(line), line]));
+  /** Equal lines may have different ends, which are used in their order. @type {Map<string, string[]>} */
+  const originals = new Map();
+  for (const line of linesOf(base).reverse()) {
+    const equal = originals.get(plain(line)) ?? [];
+    equal.push(line);
+    originals.set(plain(line), equal);
+  }
   return linesOf(text)
     .map(plain)
-    .map((line) => originals.get(line) ?? (isWindows ? line.replace("\n", "\r\n") : line))
+    .map((line) => originals.get(line)?.pop() ?? (isWindows ? line.replace("\n", "\r\n") : line))
     .join("");
 }
 

@@ -227,8 +227,8 @@ func (s *server) writePressure() (pressure float64, detail string) {
 	if stats.Jammed {
 		return stats.Pressure, "the data disk has no room for compactions: free space, or delete data"
 	}
-	return stats.Pressure, fmt.Sprintf(
-		"the disk can't keep up, so retry later (stall %s, %d files in L0, %d bytes to compact, %d immutable memtables)",
+	return stats.Pressure, fmt.Sprintf("the disk can't keep up, so retry later "+
+		"(stall %s, %d files in L0, %d bytes to compact, %d immutable memtables)",
 		stats.Stall, stats.L0Files, stats.PendingBytes, stats.ImmutableMemtables)
 }
 

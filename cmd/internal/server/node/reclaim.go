@@ -52,7 +52,7 @@ func (s *server) keepReclaiming(ctx context.Context) {
 		case achieved: // pause as long as the compaction took, so that it runs at most half of the time
 			backoff = reclaimInterval
 			seen = prospects{}
-			awaitBetterProspects(ctx, time.Since(begun), s.pressingProspects(), s.pressingProspects)
+			pauseAfterSuccess(ctx, time.Since(begun), s.prospects)
 			pause = 0
 		default: // the attempt was in vain, and so is the next one unless something changes
 			backoff = min(2*backoff, maxReclaimBackoff)
@@ -74,19 +74,12 @@ func (s *server) prospects() prospects {
 	return prospects{outlook, s.needsSpace()}
 }
 
-// pressingProspects returns empty prospects while nobody waits for space, so that deletions then end no pause.
-func (s *server) pressingProspects() prospects {
-	if p := s.prospects(); p.needsSpace || p.Wanted {
-		return p
-	}
-	return prospects{}
-}
-
 // betterThan reports whether an attempt may succeed although one with the earlier prospects was in vain.
 func (p prospects) betterThan(earlier prospects) bool {
 	noticeable := max(p.Mark/noticeableShare, leastGain)
-	return p.Wanted || p.Due && !earlier.Due || p.needsSpace && !earlier.needsSpace ||
-		p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)
+	morePressing := p.Wanted || p.Due && !earlier.Due || p.Stopped && !earlier.Stopped ||
+		p.needsSpace && !earlier.needsSpace
+	return morePressing || p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)
 }
 
 // awaitBetterProspects waits until the prospects are better than the earlier ones, the timeout has passed, or ctx ends.
@@ -102,6 +95,19 @@ func awaitBetterProspects(
 		}
 	}
 	return last
+}
+
+// pauseAfterSuccess is awaitBetterProspects, but only ends early while a write or a new purge waits for space.
+func pauseAfterSuccess(ctx context.Context, timeout time.Duration, current func() prospects) {
+	earlier := current()
+	awaitBetterProspects(ctx, timeout, earlier, func() prospects {
+		p := current()
+		p.Wanted = p.Wanted && !earlier.Wanted // a round that has done only a part leaves the request standing
+		if p.needsSpace || p.Stopped || p.Wanted {
+			return p
+		}
+		return prospects{}
+	})
 }
 
 func (s *server) needsSpace() bool { return s.group.NeedsSpace(time.Now().Add(-refusalMemory)) }
