@@ -328,7 +328,9 @@ func TestCloseWaitsForViewsAndBatches(t *testing.T) {
 		t.Errorf("Close with an open view: %v", err)
 	}
 	v.Close()
-	db.n.close() // otherwise the end of the process does it
+	// Otherwise the end of the process does this.
+	db.jamWatcher.stop()
+	db.n.close()
 }
 
 // TestStatsFollowTheDatabase also checks that the linked RocksDB has every property that Stats

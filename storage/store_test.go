@@ -400,5 +400,7 @@ func TestCloseDoesNotWaitForASlowDisk(t *testing.T) {
 		t.Error("it was closed during a flush")
 	}
 	<-db.pins.drained
-	db.n.close() // otherwise the end of the process does it
+	// Otherwise the end of the process does this.
+	db.jamWatcher.stop()
+	db.n.close()
 }

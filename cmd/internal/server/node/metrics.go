@@ -172,6 +172,11 @@ func collectStats(send sender, s *storage.Stats) {
 	send.gauge("snipdb_storage_compaction_missing_bytes",
 		"Free disk space that the node lacks to compact its files; 0 unless a compaction has found no room.",
 		float64(s.MissingBytes))
+	jammed := 0.0
+	if s.Jammed {
+		jammed = 1
+	}
+	send.gauge("snipdb_storage_jammed", "1 while compactions that lack disk space hold up writes.", jammed)
 	send.gauge("snipdb_storage_open_views", "Open read views.", float64(s.Snapshots))
 	send.gauge("snipdb_storage_oldest_view_timestamp_seconds",
 		"Unix time at which the oldest open view was made; 0 for none.",

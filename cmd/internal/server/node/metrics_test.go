@@ -3,6 +3,7 @@ package node
 import (
 	"log/slog"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -97,20 +98,29 @@ func TestEveryNumberInStatsIsAMetric(t *testing.T) {
 func shown(t *testing.T, stats *storage.Stats, field reflect.Value) bool {
 	t.Helper()
 	const value = 12345
-	if field.Kind() == reflect.Float64 {
+	switch field.Kind() {
+	case reflect.Bool:
+		before := metricValues(stats)
+		field.SetBool(true)
+		return !slices.Equal(before, metricValues(stats))
+	case reflect.Float64:
 		field.SetFloat(value)
-	} else {
+	default:
 		field.SetUint(value)
 	}
+	return slices.Contains(metricValues(stats), value)
+}
+
+// metricValues returns the values of all metrics of the stats, sorted.
+func metricValues(stats *storage.Stats) (values []float64) {
 	metrics := make(chan prometheus.Metric, 200)
 	collectStats(metrics, stats)
 	close(metrics)
 	for m := range metrics {
-		if testutil.ToFloat64(constant{m}) == value {
-			return true
-		}
+		values = append(values, testutil.ToFloat64(constant{m}))
 	}
-	return false
+	slices.Sort(values)
+	return values
 }
 
 // constant is a collector of one metric.
