@@ -62,19 +62,20 @@ func (d *diskRole) run(ctx context.Context) {
 		leads := d.replica.leads()
 		d.timers.update()
 		mayLead := d.gate.MayLead()
-		anyFull := false
+		anyShort := false
 		if leads {
-			anyFull = d.look(ctx, !mayLead, time.Now())
+			anyShort = d.look(ctx, !mayLead, time.Now())
 		} else {
 			// If this node is elected, its gate assumes that another voter can take over until look has asked the
 			// voters. Clients whose writes are refused meanwhile then retry soon.
 			d.gate.SetVoters(false, len(d.replica.otherVoters()) > 0)
+			d.gate.SetScarce(false)
 		}
 		// An idle node waits for the next entry, but not if a disk is short of space or a write is pending. The gate
 		// must learn soon that there is space again, and a node whose disk hangs applies no entries although it has
 		// work.
 		waitsForDisk := d.disk.waiting() > 0 || d.proposals.suspended.Load()
-		if mayLead && !anyFull && !waitsForDisk {
+		if mayLead && !anyShort && !waitsForDisk {
 			d.waitWhileIdle(ctx, applied)
 		}
 	}
@@ -92,36 +93,44 @@ func (d *diskRole) waitWhileIdle(ctx context.Context, index uint64) {
 }
 
 // look asks the voters about their disks, tells the gate and the trimming of stored results, and hands over if this
-// node's disk is low or slow. It reports whether a voter's disk is full.
-func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyFull bool) {
+// node's disk is low or slow. It reports whether a voter's disk is full or its space is scarce.
+func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyShort bool) {
 	others := d.replica.otherVoters()
 	// Read this node's times first. If they include a stall of all disks, the voters' times then include it too.
 	syncs := d.disk.recent()
 	progress := d.roster.progress(ctx, others)
-	full, room, canLead := 0, 0, false
-	count := func(isFull bool) {
+	var full, room, scarce int
+	count := func(isFull, isScarce bool) {
 		if isFull {
 			full++
 		} else {
 			room++
 		}
+		if isFull || isScarce {
+			scarce++
+		}
 	}
 	// A write can't rely on a voter that doesn't answer, but such a voter alone is no reason to
 	// refuse writes.
+	canLead := false
 	for _, p := range progress {
-		count(p.DiskFull)
+		count(p.DiskFull, p.DiskScarce)
 		canLead = canLead || p.canLead()
 	}
-	count(d.gate.Disk().Full)
+	own := d.gate.Disk()
+	count(own.Full, own.Scarce())
 	voters := len(others) + 1
-	d.gate.SetVoters(full > 0 && room < voters/2+1, canLead)
+	quorum := voters/2 + 1
+	d.gate.SetVoters(full > 0 && room < quorum, canLead)
+	// If this node's own space is scarce, its gate refuses writes anyway, and is the first to see space return.
+	d.gate.SetScarce(voters-scarce < quorum && !own.Scarce())
 	d.leadership.setResultLimit(resultLimit(d.admission, isLow, progress))
 	if successor := fasterLeader(syncs, others, progress); successor != nil && !isLow {
 		d.handOverToFaster(ctx, *successor, now)
 	} else {
 		d.handOverIfLow(ctx, isLow, canLead, now)
 	}
-	return full > 0
+	return scarce > 0
 }
 
 // fasterLeader returns the voter that should take over from a leader with these sync times, or nil. The voters with

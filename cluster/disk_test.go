@@ -24,6 +24,7 @@ type disks struct{ free map[string]*atomic.Uint64 }
 const (
 	plenty = 100 << 30
 	lowish = 800 << 20
+	scarce = 700 << 20
 	full   = 1 << 20
 )
 
@@ -211,6 +212,29 @@ func TestALeaderRefusesWritesWithOneFollowerFullAndOneDead(t *testing.T) {
 	}
 	d.set(plenty, rest[1])
 	eventually(t, "writes go on", func() error {
+		_, err := leader.Propose(t.Context(), put("after", "x"))
+		return err
+	})
+}
+
+// A leader with a larger disk would fill its followers until they can neither store a deletion nor compact.
+func TestALeaderLeavesAMajorityTheSpaceToDelete(t *testing.T) {
+	c, d := onDisks(t)
+	leader := c.leader()
+	rest := c.others(leader.id)
+	d.set(scarce, rest...)
+	waitFor(t, "writes are refused", func() bool {
+		_, err := leader.Propose(t.Context(), put("refused", "x"))
+		return reasonOf(err) == contract.DiskLow && strings.Contains(err.Error(), "too many voters")
+	})
+	if err := leader.AdmitWrite(contract.Write{}, 10, true); err != nil {
+		t.Errorf("a deletion is refused: %v", err)
+	}
+	if !leader.gate.MayLead() || leader.NeedsSpace(time.Time{}) {
+		t.Error("the leader blames its own disk")
+	}
+	d.set(lowish, rest[0])
+	eventually(t, "one follower alone stops no write", func() error {
 		_, err := leader.Propose(t.Context(), put("after", "x"))
 		return err
 	})

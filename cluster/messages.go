@@ -91,6 +91,8 @@ type progressResponse struct {
 	// DiskLow means that the node must not lead, DiskFull that it accepts no entries.
 	DiskLow  bool `json:"disk_low,omitempty"`
 	DiskFull bool `json:"disk_full,omitempty"`
+	// DiskScarce is admission.Disk.Scarce. An older release never sets it.
+	DiskScarce bool `json:"disk_scarce,omitempty"`
 	// DiskBytes is the size of the data disk. It is 0 if that is unknown, or the node runs an older release.
 	DiskBytes uint64 `json:"disk_bytes,omitempty"`
 	// Level is the highest format level that the node knows.

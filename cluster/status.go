@@ -290,23 +290,25 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 	applied, _ := g.state.Applied()
 	_, level := g.state.Level()
 	snapshot := g.replica.install()
+	disk := g.gate.Disk()
 	return &progressResponse{
-		Applied:   applied,
-		Restoring: g.replica.installing(g.state) != nil,
-		Receiving: snapshot != nil && snapshot.ReceivedBytes < snapshot.Bytes,
-		Running:   g.replica.running() && g.identity.clusterID() != "",
-		Addr:      self.RaftAddr,
-		Process:   g.roster.process,
-		Diverged:  g.check.Diverged() != nil,
-		DiskLow:   !g.gate.MayLead(),
-		DiskFull:  g.gate.Disk().Full || g.host.o.OutOfSpace(),
-		DiskBytes: diskBytes(g.host.o.Admission),
-		Level:     level,
-		Syncs:     g.disk.recent(),
-		Readers:   g.LogHold().Positions(),
-		DiskWait:  max(g.disk.waiting(), g.voteDisk.waiting()),
-		Candidacy: g.replica.silence.lastLoss(),
-		ClockMs:   g.host.o.Now().UnixMilli(),
+		Applied:    applied,
+		Restoring:  g.replica.installing(g.state) != nil,
+		Receiving:  snapshot != nil && snapshot.ReceivedBytes < snapshot.Bytes,
+		Running:    g.replica.running() && g.identity.clusterID() != "",
+		Addr:       self.RaftAddr,
+		Process:    g.roster.process,
+		Diverged:   g.check.Diverged() != nil,
+		DiskLow:    !g.gate.MayLead(),
+		DiskFull:   disk.Full || g.host.o.OutOfSpace(),
+		DiskScarce: disk.Scarce(),
+		DiskBytes:  diskBytes(g.host.o.Admission),
+		Level:      level,
+		Syncs:      g.disk.recent(),
+		Readers:    g.LogHold().Positions(),
+		DiskWait:   max(g.disk.waiting(), g.voteDisk.waiting()),
+		Candidacy:  g.replica.silence.lastLoss(),
+		ClockMs:    g.host.o.Now().UnixMilli(),
 	}, nil
 }
 

@@ -8,18 +8,22 @@ import (
 // What the free space allows. "Left" is the free space less what is in memory and must
 // still be written to files. "Mark" is the low-water mark (Options.DiskLowBytes).
 //
-//	left below the mark                a leader refuses all writes except deletions
-//	left below a quarter of the mark   the node takes no entries at all
+//	low: left below the mark                 a leader refuses all writes except deletions
+//	scarce: left below three quarters of it  so does any leader, if that holds for a majority
+//	full: left below a quarter of it         the node takes no entries at all
 //
-// Both end only when clearly more is left, so that they don't flap. Between two checks of
-// the disk, new writes count as if they were on the disk already: a fast writer could
-// otherwise use up what the mark reserves.
+// A disk stops being low or full only when clearly more is left, so that it doesn't flap.
+// Between two checks of the disk, new writes count as if they were on the disk already: a
+// fast writer could otherwise use up what the mark reserves.
 const (
 	// The default mark is a twentieth of the disk, between these.
 	defaultMarkMin = 64 << 20
 	defaultMarkMax = 2 << 30
 	// The disk is no longer low when lowEnds times the mark is left.
 	lowEnds = 1.2
+	// Space is scarce below scarceShare of the mark. That is the last point from which a node can
+	// still compact deleted data away, because compactions leave half of the mark free.
+	scarceShare = 0.75
 	// The disk is full below mark/fullShare, and no longer from twice that. Compactions
 	// leave twice that free.
 	fullShare = 4
@@ -41,6 +45,9 @@ type Disk struct {
 	taken    int64 // bytes of writes
 	appended int64 // bytes of entries from a leader
 }
+
+// Scarce reports whether further writes would take the space that the node needs to compact deleted data away.
+func (d Disk) Scarce() bool { return float64(d.Left) < scarceShare*float64(d.Mark) }
 
 // Mark returns DiskLowBytes, or its default for a disk of that size.
 func (o Options) Mark(total uint64) uint64 {

@@ -118,6 +118,7 @@ type Gate struct {
 	// What the leader knows about the voters' disks.
 	noQuorum    bool // fewer than a quorum take entries
 	otherLeader bool // another voter has space and can lead
+	scarce      bool // every quorum has a voter whose space is scarce
 }
 
 // load is what one owner has in flight.
@@ -225,7 +226,7 @@ func (g *Gate) refuse(reason contract.OverloadReason, detail string) error {
 	if reason == "" {
 		return nil
 	}
-	if reason == contract.DiskLow && !g.noQuorum {
+	if reason == contract.DiskLow && !g.noQuorum && !g.scarce { // otherwise the disks of other nodes are the cause
 		g.diskRefusedAt = time.Now()
 	}
 	g.refusals.WithLabelValues(string(reason)).Inc()
@@ -262,6 +263,9 @@ func (g *Gate) refuses(
 			return all("the data disk has %d MiB left, of which %d are needed for what is in memory: "+
 				"free space, or delete data, until it has more than %.0f MiB beside these",
 				d.free>>20, (d.free-d.Left)>>20, lowEnds*float64(d.Mark>>20))
+		}
+		if !deletes && g.scarce {
+			return all("too many voters have nearly full data disks: free space on them, or delete data")
 		}
 	case contract.MemoryLow:
 		if g.memoryLow && !deletes {
@@ -328,4 +332,12 @@ func (g *Gate) SetVoters(noQuorum, otherLeader bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.noQuorum, g.otherLeader = noQuorum, otherLeader
+}
+
+// SetScarce tells the gate whether every quorum has a voter whose disk is Disk.Scarce. A leader with a larger disk
+// would otherwise fill those voters until they can't even store a deletion.
+func (g *Gate) SetScarce(scarce bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.scarce = scarce
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,8 +29,8 @@ const (
 	wayOutTimeout = 10 * time.Minute
 )
 
-// Three nodes fill their disks with their own data. Half of it is deleted, as the runbook says, and that is all it takes
-// to write again. `make disk` can set the sizes of the disks in MiB, and the profile.
+// Three nodes fill their disks with their own data. Half of it is deleted, as the runbook says, and that is all it
+// takes to write again. `make disk` can set the sizes of the disks in MiB, and the profile.
 //
 //test:disk
 func TestTheWaysOutOfFullDisks(t *testing.T) {
@@ -38,13 +39,16 @@ func TestTheWaysOutOfFullDisks(t *testing.T) {
 		name     string
 		document func(random *rand.ChaCha8) *wire.DocumentInput
 		restart  bool
+		sizes    []string
 	}{
-		{"documents", largeMetadata, false},
-		{"vectors", manyVectors, false},
-		{"restart", largeMetadata, true},
+		{"documents", largeMetadata, false, sizes},
+		{"vectors", manyVectors, false, sizes},
+		{"restart", largeMetadata, true, sizes},
+		// The node with the large disk ends up as the leader.
+		{"unequal", largeMetadata, false, append(slices.Clone(sizes[1:]), "10000")},
 	} {
 		t.Run(way.name, func(t *testing.T) {
-			c, disks := startOnOwnDisks(t, sizes)
+			c, disks := startOnOwnDisks(t, way.sizes)
 			leastFree := watchFreeSpace(t, disks)
 			written := fillUntilLow(t, c, way.document)
 			if way.restart {
