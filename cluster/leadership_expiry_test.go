@@ -91,7 +91,8 @@ func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
 	sweeper := *leader.leadership
 	sweeper.expired = func(context.Context, int64) (*command.Command, error) {
 		commands++ // another tombstone has always just passed its retention
-		return &command.Command{Op: &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{}}}, nil
+		remove := &command.Command_RemoveTombstones{RemoveTombstones: &command.RemoveTombstones{}}
+		return &command.Command{Op: remove}, nil
 	}
 	sweeper.removeExpired(t.Context())
 	if commands != 1 {

@@ -8,10 +8,10 @@ import (
 
 // This file keeps a database working while RocksDB's compactions have no room on the disk, which is called a jam.
 //
-// When its compactions fall behind, RocksDB stalls flushes and writes until they have caught up. In a jam they never do:
-// a snapshot would hang in Raft's apply loop, and with it the deletions that could end the jam. So the stalls of such a
-// column family are lifted. Its pressure still has the node refuse writes other than deletions, and a follower is
-// limited by its free space.
+// When its compactions fall behind, RocksDB stalls flushes and writes until they have caught up. In a jam they never
+// do: a snapshot would hang in Raft's apply loop, and with it the deletions that could end the jam. So the stalls of
+// such a column family are lifted. Its pressure still has the node refuse writes other than deletions, and a follower
+// is limited by its free space.
 
 // jamInterval is how often the watcher looks. RocksDB tries a postponed compaction again every second.
 const jamInterval = 2 * time.Second
@@ -86,13 +86,17 @@ func (w *jamWatcher) look() {
 
 // isBehind reports whether a column family's compactions are so far behind that writes are refused.
 func (db *DB) isBehind(cf int) bool {
-	return db.limits.compactionPressure(cf, db.familyStats(cf)) > harmlessPressure
+	return db.compactionPressureOf(cf) > harmlessPressure
+}
+
+func (db *DB) compactionPressureOf(cf int) float64 {
+	return db.limits.compactionPressure(cf, db.familyStats(cf))
 }
 
 // compactionPressure returns the highest pressure that the compactions of any column family cause.
 func (db *DB) compactionPressure() (highest float64) {
 	for cf := range familyCount {
-		highest = max(highest, db.limits.compactionPressure(cf, db.familyStats(cf)))
+		highest = max(highest, db.compactionPressureOf(cf))
 	}
 	return highest
 }

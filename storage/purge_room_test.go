@@ -33,7 +33,7 @@ func TestAPurgeReadsTheRoomAnewBeforeItGivesUp(t *testing.T) {
 
 	w.makeLow(0)
 	p := &purge{DB: w.db, ctx: t.Context()}
-	err := p.compact(func() error { return p.compactFamily(cfDocs, 1) })
+	err := p.compactWithRoom(cfDocs, 1)
 	if err == nil || !strings.Contains(err.Error(), "add disk space") || !w.db.roomWanted.Load() {
 		t.Errorf("without room: %v", err)
 	}

@@ -85,10 +85,10 @@ func (db *DB) withStepsOf(cf int, bytes int64, compact func() error) error {
 	return errors.Join(err, db.setOption(cf, name, strconv.FormatInt(usual, 10)))
 }
 
-// compactAlone runs manual compactions without RocksDB's check of the room, which demands room for a step's whole input,
-// even if all of it is deleted. compact must watch the free space itself. Nothing would watch RocksDB's own compactions,
-// so they are off meanwhile. Both come back before compactAlone returns, so it is only for a node that refuses writes.
-// It ends early, and without an error, once relieved returns true.
+// compactAlone runs manual compactions without RocksDB's check of the room, which demands room for a step's whole
+// input, even if all of it is deleted. compact must watch the free space itself. Nothing would watch RocksDB's own
+// compactions, so they are off meanwhile. Both come back before compactAlone returns, so it is only for a node that
+// refuses writes. It ends early, and without an error, once relieved returns true.
 func (db *DB) compactAlone(ctx context.Context, compact func() error, relieved func() bool) (err error) {
 	db.compactsAlone.Store(true)
 	defer func() {

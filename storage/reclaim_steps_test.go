@@ -31,7 +31,8 @@ func newWasteful(t *testing.T, disk string) *wasteful {
 		"target_file_size_base": "256KiB", "max_bytes_for_level_base": "512KiB",
 		"compression": "none", "bottommost_compression": "none",
 	}
-	w := &wasteful{Store: openStore(t, filepath.Join(disk, "state"), o), t: t, snapshot: filepath.Join(disk, "snapshot")}
+	store := openStore(t, filepath.Join(disk, "state"), o)
+	w := &wasteful{Store: store, t: t, snapshot: filepath.Join(disk, "snapshot")}
 	db, release := w.DB()
 	t.Cleanup(release)
 	db.stopCompacting()

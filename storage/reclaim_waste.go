@@ -17,8 +17,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file estimates how many bytes of the files are waste: rows that have been deleted or replaced. Neither of its two
-// estimates needs a record of deletions, so they also work after a restart, and for range deletions.
+// This file estimates how many bytes of the files are waste: rows that have been deleted or replaced. Neither of its
+// two estimates needs a record of deletions, so they also work after a restart, and for range deletions.
 
 const (
 	// An estimate reads sampleCount samples of sampleBytes each.

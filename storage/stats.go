@@ -171,8 +171,8 @@ const harmlessPressure = 0.5
 // writes: level-0 files, pending compaction or memtables, whichever is closest. fill is how full
 // its active memtable is.
 func (l *limits) pressure(cf int, f FamilyStats, fill float64) float64 {
-	// RocksDB stops writes when all memtables are full, and slows them before only if there may be more than three. On a
-	// slow disk a stop takes many seconds, so the last memtable counts as full early. Its rest is left for the writes
+	// RocksDB stops writes when all memtables are full, and slows them before only if there may be more than three. On
+	// a slow disk a stop takes many seconds, so the last memtable counts as full early. Its rest is left for the writes
 	// that are in flight, and for the small ones that pass under pressure.
 	full := float64(f.ImmutableMemtables)
 	if full == l.maxMemtables[cf]-1 {

@@ -161,8 +161,8 @@ func (s *Snapshot) compile(c *snippet.Condition) *predicate {
 	if len(bulky) == 0 {
 		return p
 	}
-	// The leaf may also hold for a row that lacks terms of its field. The terms that mark such rows are opaque, so their
-	// lookup is undecided.
+	// The leaf may also hold for a row that lacks terms of its field. The terms that mark such rows are opaque, so
+	// their lookup is undecided.
 	undecided := &predicate{Condition: &snippet.Condition{Op: snippet.OpLookup}, terms: bulky}
 	either := &snippet.Condition{Op: snippet.OpOr}
 	return &predicate{Condition: either, operands: []*predicate{p, undecided}, scanned: p.scanned}

@@ -22,8 +22,8 @@ const (
 	idleAfter = time.Minute
 	// retryAfter is the least time that a collection stays without an index after a load has failed.
 	retryAfter = 5 * time.Minute
-	// reportLossFor is how long after its last query a collection counts as one that lacks its index. Only a query tries
-	// to load the index again, so without queries nobody knows whether it would fit by now.
+	// reportLossFor is how long after its last query a collection counts as one that lacks its index. Only a query
+	// tries to load the index again, so without queries nobody knows whether it would fit by now.
 	reportLossFor = time.Hour
 	// maxIndexBytes keeps the rows, terms and entries of one index countable in 32 bits.
 	maxIndexBytes = 16 << 30

@@ -33,7 +33,8 @@ func (c *Cache) startWarming(a *absentee) *load {
 	if c.cachedOrLoading(a.setKey) {
 		return c.loads[a.setKey]
 	}
-	// Counting the rows that could spill takes a visit to every set, so it is done only if the free memory is too small.
+	// Counting the rows that could spill takes a visit to every set, so it is done only if the free memory is too
+	// small.
 	var spillable int64
 	if c.used+a.residentBytes() > c.loadLimit() {
 		spillable = c.reclaimableBytes(func(*cachedSet) bool { return false })

@@ -103,7 +103,9 @@ func TestReturningMemoriesStayWithTheirOwner(t *testing.T) {
 	m.addShard()
 	m.create(toolInput{"ids": wire.IDsPerOwner})
 	everybody := m.agent()
-	agents := map[string]*agent{"Ana's": m.agent(ownedBy("ana")), "Ben's": m.agent(ownedBy("ben")), "Nobody's": everybody}
+	agents := map[string]*agent{
+		"Ana's": m.agent(ownedBy("ana")), "Ben's": m.agent(ownedBy("ben")), "Nobody's": everybody,
+	}
 	for text, a := range agents {
 		a.stores(toolInput{"text": text, "id": "home"})
 		a.seesReturning("remember", toolInput{"text": "Trip", "id": "trip", "days": 7, "replaces": "home"}, text)

@@ -113,8 +113,8 @@ func pauseAfterSuccess(ctx context.Context, timeout time.Duration, current func(
 func (s *server) needsSpace() bool { return s.group.NeedsSpace(time.Now().Add(-refusalMemory)) }
 
 // reclaim compacts the database if it holds enough deleted data. It then takes a new snapshot, because the old
-// snapshot's hard links would keep the replaced files on the disk. achieved says that it has freed space, or come closer
-// to that.
+// snapshot's hard links would keep the replaced files on the disk. achieved says that it has freed space, or come
+// closer to that.
 func (s *server) reclaim(ctx context.Context) (tried, achieved bool) {
 	size := func() (backlog, snapshot uint64) {
 		newest, _, _ := s.snapshots.Newest()

@@ -56,7 +56,9 @@ func TestOnlyAWaitingWriteOrPurgeEndsThePauseAfterASuccess(t *testing.T) {
 		"an unfinished request": {prospects{outlook(0, true), false}, prospects{outlook(0, true), false}, time.Hour},
 		"a refused purge":       {prospects{}, prospects{outlook(0, true), false}, reclaimInterval},
 		"a refused write":       {prospects{}, prospects{needsSpace: true}, reclaimInterval},
-		"a deletion when low":   {prospects{needsSpace: true}, prospects{outlook(99*mib, false), true}, reclaimInterval},
+		"a deletion when low": {
+			prospects{needsSpace: true}, prospects{outlook(99*mib, false), true}, reclaimInterval,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()

@@ -126,7 +126,8 @@ func TestNoCollectionIsMissedByANewOrRestoredLeader(t *testing.T) {
 
 	// The first leader returns by a snapshot, and leads again.
 	c.leaveBacklog(others[0], func() {
-		others[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/filler", map[string]any{"embedder": ""}, nil)
+		noEmbedder := map[string]any{"embedder": ""}
+		others[0].Must(http.StatusCreated, http.MethodPut, "/v1/collections/filler", noEmbedder, nil)
 		filler := map[string]any{"content": strings.Repeat("filler ", 1000)}
 		for i := range 100 {
 			path := fmt.Sprint("/v1/collections/filler/docs/", i)
