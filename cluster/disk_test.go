@@ -225,7 +225,7 @@ func TestALeaderLeavesAMajorityTheSpaceToDelete(t *testing.T) {
 	d.set(scarce, rest...)
 	waitFor(t, "writes are refused", func() bool {
 		_, err := leader.Propose(t.Context(), put("refused", "x"))
-		return reasonOf(err) == contract.DiskLow && strings.Contains(err.Error(), "too many voters")
+		return reasonOf(err) == contract.DiskLow && strings.Contains(err.Error(), "most voters")
 	})
 	if err := leader.AdmitWrite(contract.Write{}, 10, true); err != nil {
 		t.Errorf("a deletion is refused: %v", err)
@@ -233,8 +233,8 @@ func TestALeaderLeavesAMajorityTheSpaceToDelete(t *testing.T) {
 	if !leader.gate.MayLead() || leader.NeedsSpace(time.Time{}) {
 		t.Error("the leader blames its own disk")
 	}
-	d.set(lowish, rest[0])
-	eventually(t, "one follower alone stops no write", func() error {
+	c.stop(rest[0])
+	eventually(t, "one such follower stops no write, even while the other is down", func() error {
 		_, err := leader.Propose(t.Context(), put("after", "x"))
 		return err
 	})

@@ -21,8 +21,8 @@ const (
 	defaultMarkMax = 2 << 30
 	// The disk is no longer low when lowEnds times the mark is left.
 	lowEnds = 1.2
-	// Space is scarce below scarceShare of the mark. That is the last point from which a node can
-	// still compact deleted data away, because compactions leave half of the mark free.
+	// Space is scarce below scarceShare of the mark. Compactions leave half of the mark free, so
+	// a node still has a quarter of the mark in which to compact deleted data away.
 	scarceShare = 0.75
 	// The disk is full below mark/fullShare, and no longer from twice that. Compactions
 	// leave twice that free.

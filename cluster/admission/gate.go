@@ -118,7 +118,7 @@ type Gate struct {
 	// What the leader knows about the voters' disks.
 	noQuorum    bool // fewer than a quorum take entries
 	otherLeader bool // another voter has space and can lead
-	scarce      bool // every quorum has a voter whose space is scarce
+	scarce      bool // a majority of the voters has scarce space
 }
 
 // load is what one owner has in flight.
@@ -265,7 +265,7 @@ func (g *Gate) refuses(
 				d.free>>20, (d.free-d.Left)>>20, lowEnds*float64(d.Mark>>20))
 		}
 		if !deletes && g.scarce {
-			return all("too many voters have nearly full data disks: free space on them, or delete data")
+			return all("most voters have nearly full data disks: free space on them, or delete data")
 		}
 	case contract.MemoryLow:
 		if g.memoryLow && !deletes {
@@ -290,7 +290,7 @@ func (g *Gate) retryAfter(reason contract.OverloadReason) time.Duration {
 	waiting := float64(g.commands)
 	switch reason {
 	case contract.DiskLow:
-		if g.otherLeader {
+		if g.otherLeader && !g.scarce { // any leader would refuse while the space of a majority is scarce
 			return takeOver
 		}
 		return maxRetryAfter
@@ -334,8 +334,8 @@ func (g *Gate) SetVoters(noQuorum, otherLeader bool) {
 	g.noQuorum, g.otherLeader = noQuorum, otherLeader
 }
 
-// SetScarce tells the gate whether every quorum has a voter whose disk is Disk.Scarce. A leader with a larger disk
-// would otherwise fill those voters until they can't even store a deletion.
+// SetScarce tells the gate whether Disk.Scarce holds for a majority of the voters. A leader with a larger disk would
+// otherwise fill those voters until they can't even store a deletion.
 func (g *Gate) SetScarce(scarce bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -395,15 +395,15 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestalled
       - alert: SnipdbDiskLow
         # See [A disk is full](RUNBOOK.md#a-disk-is-full). A leader with a low disk hands over to a node that has space,
-        # so if this alert fires for the leader, no other node has space either.
+        # so if this alert fires for the leader, most voters lack space, though perhaps not the leader.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="disk_low"} > 0
         for: 30s
         labels:
           severity: critical
         annotations:
-          summary: "The disk of {{ $labels.instance }} is almost full"
-          description: "Less than --disk-low-bytes is free. If no node has more, writes fail; reads and deletes still work."
+          summary: "The disk of {{ $labels.instance }}, or of most of its followers, is almost full"
+          description: "Less than --disk-low-bytes is free. If that holds for most nodes, writes may fail; reads and deletes still work."
           runbook_url: deploy/manual/ALERTS.md#snipdbdisklow
       - alert: SnipdbDiskFull
         # See [A disk is full](RUNBOOK.md#a-disk-is-full).

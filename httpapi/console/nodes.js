@@ -57,7 +57,7 @@ export function state() {
 const refusals = /** @type {Record<string, string>} */ ({
   queue_full: "refuses writes: its queue is full",
   apply_lag: "refuses writes: it is behind with applying them",
-  disk_low: "refuses writes: its disk is almost full",
+  disk_low: "refuses writes: its disk, or that of most voters, is almost full",
   memory_low: "refuses writes: its memory is almost full",
   storage_stalled: "refuses writes: its storage can't keep up",
 });
