@@ -103,6 +103,31 @@ func TestABacklogHoldsUpNoOtherOwner(t *testing.T) {
 	}
 }
 
+// Each of the owners has so few texts that they could all take the express lane.
+func TestAnImportForManyOwnersHoldsUpNoLaterSentence(t *testing.T) {
+	for coll, name := range []string{"in the same collection", "in another collection"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := &memory{}
+				n.add(0)
+				n.add(1)
+				embedding(t, n, steadyModel(), Options{})
+				time.Sleep(time.Second)
+				for i := range 3000 {
+					n.add(0, fmt.Sprintf("user %d: a note", i))
+					time.Sleep(time.Millisecond)
+				}
+				time.Sleep(2 * callTime)
+				n.add(coll, "b: a sentence")
+				// The express lane has four batches in memory, and the crowd of the import has one turn.
+				if took := n.timeToEmbed("b"); took > 6*callTime {
+					t.Errorf("a sentence waited %v", took)
+				}
+			})
+		})
+	}
+}
+
 // hasVector reports whether a text of the first collection has its vector.
 func (n *memory) hasVector(text string) bool {
 	n.mu.Lock()
