@@ -98,5 +98,5 @@ func (x *exchange) reserveMemory(n int64) (free func(), err error) {
 	if x.route.Body.File {
 		return x.s.memory.ReserveFile(x.ctx(), n)
 	}
-	return x.s.memory.Reserve(x.ctx(), n)
+	return x.s.memory.Reserve(fair.WithOwner(x.ctx(), x.queueOfBody(n)), n)
 }

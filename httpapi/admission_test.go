@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -66,6 +67,9 @@ func TestBodyMemoryLimit(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.BodyMemory, o.QueueWait = 16<<20, 20*time.Millisecond })
 	release, err := n.server.memory.Reserve(context.Background(), 16<<20)
 	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.server.memory.Reserve(fair.WithOwner(t.Context(), "the reserve"), 4<<20); err != nil {
 		t.Fatal(err)
 	}
 	if p := n.want(t, 503, nil, "PUT", "/v1/collections/c/docs/x", `{}`).problem(t); p.Reason != "memory_low" {

@@ -85,6 +85,20 @@ func TestSlowRequestsOfOneOwnerLockNobodyOut(t *testing.T) {
 	}
 }
 
+func TestLargeBodiesLeaveMemoryForTheSmallOnesOfATokenForAllOwners(t *testing.T) {
+	n := startShared(t, func(o *settings) { o.BodyMemory = 16 << 20 })
+	shared := n.token(t, `{"role":"write"}`)
+	for range 4 {
+		n.stall(t, shared, "POST", "/delete", wire.TypeJSON, 4<<20)
+	}
+	waitFor(t, "the token to use all memory", func() bool {
+		metrics := string(n.do(t, "GET", "/metrics", "", n.as(rootToken)...).body)
+		return strings.Contains(metrics, fmt.Sprintln("body_memory_bytes", float64(16<<20)))
+	})
+	n.request(t, 200, shared, "POST", "/delete", wire.TypeJSON, `{"ids":["x"]}`)
+	n.request(t, 503, shared, "POST", "/delete", wire.TypeJSON, `{"ids":["x"]}`+strings.Repeat(" ", smallBodyBytes))
+}
+
 func TestOneOwnersConsumersLeaveRoomForOthers(t *testing.T) {
 	n := startShared(t, func(o *settings) { o.MaxConsumers = 4 })
 	for range 4 {

@@ -20,6 +20,19 @@ func (x *exchange) queuedFor() fair.Owner {
 	return cmp.Or(fair.DocumentOwner(owner.Type, owner.ID), fair.Token(x.who.name))
 }
 
+// smallBodyBytes is the size of the largest small body. It has room for a turn of a chat with a vector as JSON.
+const smallBodyBytes = 64 << 10
+
+// queueOfBody returns the owner whose share of the memory a body of that size uses. If only the bodies tell a token's
+// users apart, its small bodies have a share of their own, which one user's large ones can't use up.
+func (x *exchange) queueOfBody(bytes int64) fair.Owner {
+	queue := fair.OwnerOf(x.ctx())
+	if bytes <= smallBodyBytes && x.namedOwner().IsZero() {
+		queue += " small"
+	}
+	return queue
+}
+
 type queuedByBodyKey struct{}
 
 // withQueue returns a context whose work is queued for owner, which is the result of queuedFor. If neither the token
