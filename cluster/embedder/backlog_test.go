@@ -128,6 +128,32 @@ func TestAnImportForManyOwnersHoldsUpNoLaterSentence(t *testing.T) {
 	}
 }
 
+// Filling a batch empties many entries of the crowd. None of them may cost it a turn.
+func TestACrowdGetsAFullBatchInEachTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const crowd, chats = 20 * 32, 20
+		n := &memory{}
+		for coll := range 1 + chats {
+			n.add(coll)
+		}
+		embedding(t, n, steadyModel(), Options{})
+		time.Sleep(time.Second)
+		for i := range crowd {
+			n.add(0, fmt.Sprintf("user %d: a note", i))
+		}
+		// The chats in the other collections always have a text waiting. The crowd needs 20 rounds of about 5 s.
+		for turn := range 520 {
+			for chat := range chats {
+				n.add(1+chat, fmt.Sprintf("chat %d: turn %d", chat, turn))
+			}
+			time.Sleep(250 * time.Millisecond)
+		}
+		if got := n.embedded(0); got != crowd {
+			t.Errorf("%d of %d texts have a vector", got, crowd)
+		}
+	})
+}
+
 // hasVector reports whether a text of the first collection has its vector.
 func (n *memory) hasVector(text string) bool {
 	n.mu.Lock()

@@ -99,6 +99,16 @@ func (q *Queue[T]) Pop() (item T, ok bool) {
 	return item, true
 }
 
+// SkipStale removes the stale items that Pop would return next for the owner whose turn it is, so that they don't cost
+// that owner its turn. It leaves the owner's last item.
+func (q *Queue[T]) SkipStale(isStale func(item T) bool) {
+	for f := q.turns.first; f != nil && len(f.items) > 1 && isStale(f.items[0]); {
+		clear(f.items[:1]) // for the garbage collector
+		f.items = f.items[1:]
+		q.size--
+	}
+}
+
 // Fill forms a batch. It offers the items in the order of Pop, and removes those that take accepts, until the queue is
 // empty or take reports that the batch is full. An owner whose item is declined is passed over for the rest of the
 // call, and comes first in the next one.

@@ -395,7 +395,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbstoragestalled
       - alert: SnipdbDiskLow
         # See [A disk is full](RUNBOOK.md#a-disk-is-full). A leader with a low disk hands over to a node that has space,
-        # so if this alert fires for the leader, most voters lack space, though perhaps not the leader.
+        # so if this alert fires for the leader, too few voters have space, though the leader itself may.
         expr: >-
           snipdb_cluster_gate_refusing_ratio{reason="disk_low"} > 0
         for: 30s
