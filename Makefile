@@ -378,7 +378,7 @@ illness: setup ## make one node at a time ill, while no call may fail; DURATION 
 
 disk: setup ## fill up disks; RUNS, DISKS="700 700 700" (MiB), PROFILE=small; needs root
 	SNIPDB_DISK_SIZES='$(DISKS)' SNIPDB_DISK_PROFILE=$(PROFILE) \
-		go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 3h -run 'FullDisk|DisksFull|DiskIsTakenAway' ./storage $(E2E)
+		go test $(GOFLAGS_ALL) -count=$(or $(RUNS),1) -timeout 3h -run 'FullDisk|DisksFull|DiskFillsAtOnce' $(E2E)
 
 # This step has the tests that only `make disk` runs, because they fill gigabytes.
 test-disk: disk
