@@ -118,13 +118,13 @@ func (d *diskRole) look(ctx context.Context, isLow bool, now time.Time) (anyShor
 		canLead = canLead || p.canLead()
 	}
 	own := d.gate.Disk()
-	count(own.Full, own.Scarce())
+	count(own.Full, own.Scarce)
 	voters := len(others) + 1
 	quorum := voters/2 + 1
 	d.gate.SetVoters(full > 0 && room < quorum, canLead)
 	// Only a majority counts, so that one small disk stops no write while another voter restarts or is replaced. If
 	// this node's own space is scarce, its gate refuses writes anyway, and is the first to see space return.
-	d.gate.SetScarce(scarce >= quorum && !own.Scarce())
+	d.gate.SetScarce(scarce >= quorum && !own.Scarce)
 	d.leadership.setResultLimit(resultLimit(d.admission, isLow, progress))
 	if successor := fasterLeader(syncs, others, progress); successor != nil && !isLow {
 		d.handOverToFaster(ctx, *successor, now)

@@ -301,7 +301,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		Diverged:   g.check.Diverged() != nil,
 		DiskLow:    !g.gate.MayLead(),
 		DiskFull:   disk.Full || g.host.o.OutOfSpace(),
-		DiskScarce: disk.Scarce(),
+		DiskScarce: disk.Scarce,
 		DiskBytes:  diskBytes(g.host.o.Admission),
 		Level:      level,
 		Syncs:      g.disk.recent(),

@@ -12,7 +12,7 @@ import (
 //	scarce: left below three quarters of it  so does any leader, if that holds for a majority
 //	full: left below a quarter of it         the node takes no entries at all
 //
-// A disk stops being low or full only when clearly more is left, so that it doesn't flap.
+// Each of these states ends only when clearly more is left, so that it doesn't flap.
 // Between two checks of the disk, new writes count as if they were on the disk already: a
 // fast writer could otherwise use up what the mark reserves.
 const (
@@ -40,14 +40,13 @@ type Disk struct {
 	Left uint64
 	Mark uint64 // 0: the disk is not checked
 	Low  bool   // below the mark
-	Full bool   // the node takes no entries
+	// Scarce says that further writes would take the space that the node needs to compact deleted data away.
+	Scarce bool
+	Full   bool // the node takes no entries
 	// Since the last check:
 	taken    int64 // bytes of writes
 	appended int64 // bytes of entries from a leader
 }
-
-// Scarce reports whether further writes would take the space that the node needs to compact deleted data away.
-func (d Disk) Scarce() bool { return float64(d.Left) < scarceShare*float64(d.Mark) }
 
 // Mark returns DiskLowBytes, or its default for a disk of that size.
 func (o Options) Mark(total uint64) uint64 {
@@ -89,6 +88,8 @@ func (g *Gate) pollDisk(maxAge time.Duration) {
 	case float64(left) >= lowEnds*float64(mark):
 		d.Low = false
 	}
+	// Scarcity lasts while the disk is low. Otherwise writes would take each MiB that a compaction frees.
+	d.Scarce = float64(left) < scarceShare*float64(mark) || d.Scarce && d.Low
 	switch {
 	case left < mark/fullShare:
 		d.Full = true

@@ -219,6 +219,22 @@ func TestDefaultOfTheLowDiskMark(t *testing.T) {
 }
 
 // A follower also counts the entries that it has accepted since it last read the free space.
+func TestSpaceStaysScarceWhileTheDiskIsLow(t *testing.T) {
+	o := defaults()
+	o.DiskLowBytes = 4000
+	g, s := newTestGate(o)
+	for _, step := range []struct {
+		free   uint64
+		scarce bool
+	}{{3000, false}, {2999, true}, {4799, true}, {4800, false}, {3000, false}} {
+		s.free = step.free
+		g.poll(time.Now())
+		if scarce := g.Disk().Scarce; scarce != step.scarce {
+			t.Errorf("free %d: scarce is %v", step.free, scarce)
+		}
+	}
+}
+
 func TestEntriesAreRefusedBeforeTheDiskIsFull(t *testing.T) {
 	o := defaults()
 	o.DiskLowBytes = 4000
