@@ -12,7 +12,7 @@ import (
 //	scarce: left below three quarters of it  so does any leader, if that holds for a majority
 //	full: left below a quarter of it         the node takes no entries at all
 //
-// Each of these states ends only when clearly more is left, so that it doesn't flap.
+// A disk stops being low or full only when clearly more is left, so that it doesn't flap.
 // Between two checks of the disk, new writes count as if they were on the disk already: a
 // fast writer could otherwise use up what the mark reserves.
 const (
@@ -24,6 +24,9 @@ const (
 	// Space is scarce below scarceShare of the mark. Compactions leave half of the mark free, so
 	// a node still has a quarter of the mark in which to compact deleted data away.
 	scarceShare = 0.75
+	// While the disk is low, its space stays scarce for scarceHold, or writes would take each MiB
+	// that a compaction frees. The hold ends, because the compaction itself may have been the cause.
+	scarceHold = 5 * time.Minute
 	// The disk is full below mark/fullShare, and no longer from twice that. Compactions
 	// leave twice that free.
 	fullShare = 4
@@ -43,6 +46,8 @@ type Disk struct {
 	// Scarce says that further writes would take the space that the node needs to compact deleted data away.
 	Scarce bool
 	Full   bool // the node takes no entries
+	// scarceUntil is the end of scarceHold.
+	scarceUntil time.Time
 	// Since the last check:
 	taken    int64 // bytes of writes
 	appended int64 // bytes of entries from a leader
@@ -87,9 +92,12 @@ func (g *Gate) pollDisk(maxAge time.Duration) {
 		d.Low = true
 	case float64(left) >= lowEnds*float64(mark):
 		d.Low = false
+		d.scarceUntil = time.Time{}
 	}
-	// Scarcity lasts while the disk is low. Otherwise writes would take each MiB that a compaction frees.
-	d.Scarce = float64(left) < scarceShare*float64(mark) || d.Scarce && d.Low
+	if float64(left) < scarceShare*float64(mark) {
+		d.scarceUntil = time.Now().Add(scarceHold)
+	}
+	d.Scarce = d.Low && time.Now().Before(d.scarceUntil)
 	switch {
 	case left < mark/fullShare:
 		d.Full = true

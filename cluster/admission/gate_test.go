@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -218,23 +219,31 @@ func TestDefaultOfTheLowDiskMark(t *testing.T) {
 	}
 }
 
-// A follower also counts the entries that it has accepted since it last read the free space.
-func TestSpaceStaysScarceWhileTheDiskIsLow(t *testing.T) {
-	o := defaults()
-	o.DiskLowBytes = 4000
-	g, s := newTestGate(o)
-	for _, step := range []struct {
-		free   uint64
-		scarce bool
-	}{{3000, false}, {2999, true}, {4799, true}, {4800, false}, {3000, false}} {
-		s.free = step.free
-		g.poll(time.Now())
-		if scarce := g.Disk().Scarce; scarce != step.scarce {
-			t.Errorf("free %d: scarce is %v", step.free, scarce)
+func TestSpaceStaysScarceForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := defaults()
+		o.DiskLowBytes = 4000
+		g, s := newTestGate(o)
+		for i, step := range []struct {
+			after  time.Duration
+			free   uint64
+			scarce bool
+		}{
+			{0, 3000, false}, {0, 2999, true}, {0, 4799, true}, {0, 4800, false}, {0, 3000, false},
+			{0, 2999, true}, {time.Hour, 2999, true},
+			{scarceHold - time.Second, 3000, true}, {time.Second, 3000, false},
+		} {
+			time.Sleep(step.after)
+			s.free = step.free
+			g.poll(time.Now())
+			if scarce := g.Disk().Scarce; scarce != step.scarce {
+				t.Errorf("step %d, free %d: scarce is %v", i, step.free, scarce)
+			}
 		}
-	}
+	})
 }
 
+// A follower also counts the entries that it has accepted since it last read the free space.
 func TestEntriesAreRefusedBeforeTheDiskIsFull(t *testing.T) {
 	o := defaults()
 	o.DiskLowBytes = 4000
