@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -80,10 +79,14 @@ func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
 	flushUntil(func() bool { return db.isBehind(cfMeta) })
 	eventually(t, "the jam is reported", db.jammed.Load)
 	db.opts.DiskLowBytes = db.leftBytes()
-	if _, err := st.Reclaim(t.Context(), 0); !errors.Is(err, errNoRoom) {
-		t.Errorf("while most writes pass: %v", err)
+	// Reclaim can't show this, because RocksDB's next log line may make the disk low, which allows the same.
+	if floor := db.floorWhenAlone(db.usualFloor(), false); floor < db.opts.DiskLowBytes {
+		t.Errorf("while most writes pass, the floor is %d, and the mark %d", floor, db.opts.DiskLowBytes)
 	}
 	flushUntil(func() bool { return db.compactionPressure() >= 1 })
+	if floor := db.floorWhenAlone(db.usualFloor(), false); floor != db.emergencyFloor() {
+		t.Errorf("while no write passes, the floor is %d, and the mark %d", floor, db.opts.DiskLowBytes)
+	}
 	eventually(t, "the jam ends", func() bool {
 		_, err := st.Reclaim(t.Context(), 0)
 		return err == nil && !db.isBehind(cfMeta)

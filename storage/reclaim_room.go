@@ -40,6 +40,15 @@ func (db *DB) reclaimFloor() int64 {
 	return min(db.usualFloor(), db.opts.DiskLowBytes+aboveMark/2)
 }
 
+// floorWhenAlone returns the floor for compactAlone, given the ordinary one. Only a node that refuses all writes may go
+// below the mark. It refuses them if its disk is low, or if a jam has stopped them.
+func (db *DB) floorWhenAlone(ordinary int64, low bool) int64 {
+	if low || db.compactionPressure() >= 1 {
+		return db.emergencyFloor()
+	}
+	return ordinary
+}
+
 // roomAbove returns how many bytes a rewrite may plan to write. It reserves a quarter of the space above the floor for
 // the writes that arrive meanwhile, unless the node is refusing writes.
 func (db *DB) roomAbove(floor int64) int64 {
