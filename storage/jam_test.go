@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -66,9 +67,14 @@ func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
 //test:long
 func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
 	t.Parallel() // it mostly waits for the watcher
-	st := openStore(t, filepath.Join(smallDisk(t, 128*mib), "state"), small())
+	// The free space must be exactly the mark, so it is measured on an idle disk. On the real one, RocksDB's next log
+	// line would make the disk low, which allows the same as a jam.
+	idleDisk := smallDisk(t, 128*mib)
+	st := openStore(t, filepath.Join(t.TempDir(), "state"), small())
 	db, release := st.DB()
 	defer release()
+	defer func(dir string) { db.dir = dir }(db.dir)
+	db.dir = idleDisk
 	db.shared.SetRoom(0)
 	flushUntil := func(done func() bool) {
 		for i := 0; !done(); i++ {
@@ -79,13 +85,12 @@ func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
 	flushUntil(func() bool { return db.isBehind(cfMeta) })
 	eventually(t, "the jam is reported", db.jammed.Load)
 	db.opts.DiskLowBytes = db.leftBytes()
-	// Reclaim can't show this, because RocksDB's next log line may make the disk low, which allows the same.
-	if floor := db.floorWhenAlone(db.usualFloor(), false); floor < db.opts.DiskLowBytes {
-		t.Errorf("while most writes pass, the floor is %d, and the mark %d", floor, db.opts.DiskLowBytes)
+	if _, err := st.Reclaim(t.Context(), 0); !errors.Is(err, errNoRoom) || !db.isBehind(cfMeta) {
+		t.Errorf("while most writes pass, Reclaim has gone below the mark: %v", err)
 	}
 	flushUntil(func() bool { return db.compactionPressure() >= 1 })
-	if floor := db.floorWhenAlone(db.usualFloor(), false); floor != db.emergencyFloor() {
-		t.Errorf("while no write passes, the floor is %d, and the mark %d", floor, db.opts.DiskLowBytes)
+	if left := db.leftBytes(); left != db.opts.DiskLowBytes {
+		t.Fatalf("%d bytes are left, and the mark is %d", left, db.opts.DiskLowBytes)
 	}
 	eventually(t, "the jam ends", func() bool {
 		_, err := st.Reclaim(t.Context(), 0)
