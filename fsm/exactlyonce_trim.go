@@ -12,13 +12,17 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// A stored result copies its document's title and metadata, so short writes can fill a disk. This file finds the
-// results that the leader trims with the command of a purge. See "Trimming" in DESIGN.md.
+// A stored result copies the ids, titles and metadata of its documents, so writes that add no data can fill a disk.
+// This file finds the results that the leader trims with the command of a purge. See "Trimming" in DESIGN.md.
 
 // These constants aren't part of the format, because the command names its rows.
 const (
 	// largeResultBytes is the saving above which a result is large, and worth trimming.
 	largeResultBytes = 1 << 10
+	// namedItems is how many items of a batch keep the ids and owners of their documents. A replay takes the others
+	// from the request. Only remember and forget need stored ones, because their retries send other operations. Their
+	// batches begin with the documents that the call names.
+	namedItems = 16
 	// trimPageBytes ends a page of results. It is several times what one entry can store, so that trimming keeps up
 	// with writers although its commands take turns with theirs.
 	trimPageBytes = 16 << 20
@@ -212,9 +216,13 @@ func trimSaving(row []byte) (saving int, keep []byte, err error) {
 		return 0, nil, err
 	}
 	before := proto.Size(r)
-	for _, part := range withItems(r) {
-		purgeResult(part, keepNames)
-		keep = append(keep, keepNames)
+	for i, part := range withItems(r) {
+		stays := byte(keepNames)
+		if i > namedItems { // the first part is the result itself
+			stays = keepNothing
+		}
+		purgeResult(part, stays)
+		keep = append(keep, stays)
 	}
 	return before - proto.Size(r), keep, nil
 }

@@ -122,6 +122,31 @@ func TestTrimmingLeavesSmallResults(t *testing.T) {
 	c.wantTrimmed(0)
 }
 
+// The ids of a batch would fill a disk as metadata does, although the batch doesn't make its documents any larger.
+func TestTrimmingLeavesOnlyTheFirstIDsOfABatch(t *testing.T) {
+	m := newMachine(t)
+	m.one(setLevel(storage.NewestLevel))
+	var mutations []*command.Mutation
+	for i := range 200 {
+		mutations = append(mutations, putDoc(fmt.Sprintf("%0200d", i)))
+	}
+	batch := keyed("batch", "r", batchOf(mutations...))
+	want := proto.CloneOf(m.one(batch))
+	want.Replayed = true
+	for _, item := range want.GetItems()[namedItems:] {
+		item.Document.Collection = ""
+		item.Document.Id = ""
+		item.Document.Owner = nil
+	}
+	if got := m.trim(1); !slices.Equal(got, []int{1}) {
+		t.Errorf("commands have trimmed %v results", got)
+	}
+	if got := m.one(batch); !proto.Equal(got, want) {
+		t.Errorf("the batch is repeated as %.300s\nwant %.300s", show(got), show(want))
+	}
+	m.verified()
+}
+
 func TestACommandTrimsOnePage(t *testing.T) {
 	for _, tt := range []struct{ metadataBytes, perPage int }{{2_000, maxPurgedRows}, {1_000_000, 17}} {
 		c := newChat(newMachine(t), tt.metadataBytes)

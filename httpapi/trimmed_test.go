@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -66,6 +67,16 @@ func TestTheReplayOfATrimmedResponse(t *testing.T) {
 	doc := `{` + ann + `,"title":"A trip",` + metadata + `,"content":["` + long + `","Bye."]}`
 	operations := `{"operations":[{"op":"patch_doc","id":"chat","patch":{"title":"Home"},` + ann + `},` +
 		`{"op":"put_doc","id":"new","doc":` + doc + `},{"op":"delete_doc","id":"new",` + ann + `}]}`
+	// Without metadata, only their ids make the results of these documents large.
+	var manyIDs, manyPuts, manyPatches, manyLines []string
+	for i := range 40 {
+		id := fmt.Sprintf(`"%0100d"`, i)
+		manyIDs = append(manyIDs, id)
+		manyPuts = append(manyPuts, `{"op":"put_doc","id":`+id+`,"doc":{`+ann+`,"content":"x"}}`)
+		manyPatches = append(manyPatches, `{"op":"patch_doc","id":`+id+`,"patch":{"title":"Home"},`+ann+`}`)
+		manyLines = append(manyLines, `{"id":`+id+`,`+ann+`,"content":"y"}`)
+	}
+	batchOf := func(ops []string) string { return `{"operations":[` + strings.Join(ops, ",") + `]}` }
 	trip := `{` + ann + `,` + metadata +
 		`,"id":"rome","text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`
 	writes := []struct {
@@ -90,10 +101,16 @@ func TestTheReplayOfATrimmedResponse(t *testing.T) {
 		{name: "embeddings", method: "PUT", path: chat + "/embeddings",
 			body: `{"model":"m","embeddings":[{"index":0,"vector":[1,2,3]}]}`},
 		{name: "batch", method: "POST", path: c + "/batch", body: operations},
+		{name: "batch of many puts", method: "POST", path: c + "/batch", body: batchOf(manyPuts)},
+		{name: "batch of many patches", method: "POST", path: c + "/batch", body: batchOf(manyPatches)},
+		{name: "upload of many", method: "POST", path: c + "/files?name=a.jsonl", body: strings.Join(manyLines, "\n")},
 		{name: "upload", method: "POST", path: c + "/files?name=a.jsonl",
 			body: `{"id":"a","content":"x",` + metadata + "}\n" + `{"id":"b","content":"y",` + metadata + "}\n"},
 		{name: "remember", method: "POST", path: c + "/remember", body: trip, differs: "returning"},
 		{name: "forget", method: "POST", path: c + "/forget", body: `{` + ann + `,"ids":["lyon"]}`},
+		{name: "forget of many", method: "POST", path: c + "/forget",
+			body:    `{` + ann + `,"ids":[` + strings.Join(manyIDs, ",") + `]}`,
+			differs: "forgotten former_versions not_found notes"},
 		{name: "Julep's creation", method: "POST", path: "/julep/users/ann/docs",
 			body: `{"title":"A trip",` + metadata + `,"content":["Hello."]}`},
 		{name: "Julep's deletion", method: "DELETE", path: "/julep/users/ann/docs/chat"},
@@ -110,6 +127,7 @@ func TestTheReplayOfATrimmedResponse(t *testing.T) {
 				n.want(t, 201, nil, "PUT", c, `{"ids":"`+ids+`"}`)
 				n.want(t, 201, nil, "PUT", chat, doc)
 				n.want(t, 200, nil, "POST", c+"/remember", `{`+ann+`,`+metadata+`,"id":"lyon","text":"Lyon"}`)
+				n.want(t, 200, nil, "POST", c+"/batch", batchOf(manyPuts))
 				path := w.path
 				if strings.HasPrefix(path, chat) || w.small {
 					path += "?" + ofAnn

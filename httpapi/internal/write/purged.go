@@ -8,7 +8,8 @@ import (
 )
 
 // restorePurged completes a replayed result from the repeated request. A purge removes from stored results what the
-// documents no longer have. For a result that it hasn't touched, this changes nothing.
+// documents no longer have, and trimming what crowds a disk. For a result that neither has touched, this changes
+// nothing.
 func restorePurged(r *command.Result, c *command.Command) {
 	if !r.GetReplayed() || !r.GetOutcome().Applied() {
 		return
