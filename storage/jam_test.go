@@ -67,14 +67,13 @@ func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
 //test:long
 func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
 	t.Parallel() // it mostly waits for the watcher
+	db := openDB(t, t.TempDir(), small())
+	// Unlike OpenStore, this starts no goroutine that reads the fields which the test changes.
+	st := &Store{}
+	st.current.Store(&generation{db: db, pins: newPins()})
 	// The free space must be exactly the mark, so it is measured on an idle disk. On the real one, RocksDB's next log
 	// line would make the disk low, which allows the same as a jam.
-	idleDisk := smallDisk(t, 128*mib)
-	st := openStore(t, filepath.Join(t.TempDir(), "state"), small())
-	db, release := st.DB()
-	defer release()
-	defer func(dir string) { db.dir = dir }(db.dir)
-	db.dir = idleDisk
+	db.dir = smallDisk(t, 128*mib)
 	db.shared.SetRoom(0)
 	flushUntil := func(done func() bool) {
 		for i := 0; !done(); i++ {
