@@ -306,6 +306,7 @@ func (s *factStore) Write(ctx context.Context, b facts.Batch) (facts.Written, er
 	if s.prepaid {
 		b.Charge = 0
 	}
+	o.PlansAnew = true
 	o.Charge = &b.Charge
 	o.Replayed = false
 	result, err := s.propose(ctx, b.Operations)

@@ -161,3 +161,35 @@ func TestTheReplayOfATrimmedResponse(t *testing.T) {
 		}
 	}
 }
+
+// The retry of a forget plans its operations anew, so their ids say nothing about the items of the stored result.
+func TestATrimmedForgetNamesOnlyWhatItHasForgotten(t *testing.T) {
+	const c = "/v1/collections/c"
+	n := startNode(t, nil)
+	var ids []string
+	for i := range 40 {
+		ids = append(ids, fmt.Sprintf("%0100d", i))
+	}
+	put := func(ids []string) {
+		for _, id := range ids {
+			n.want(t, 201, nil, "PUT", c+"/docs/"+id, `{"content":"x"}`)
+		}
+	}
+	request := `{"ids":["` + strings.Join(ids, `","`) + `"]}`
+	put(ids[:20])
+	put(ids[21:])
+	n.want(t, 200, nil, "POST", c+"/forget", request, wire.HeaderIdempotencyKey, "k")
+	if trimmed := n.trimAll(t); trimmed != 1 {
+		t.Fatalf("%d results were trimmed", trimmed)
+	}
+	put(ids)
+
+	var replay wire.ForgetResult
+	n.want(t, 200, &replay, "POST", c+"/forget", request, wire.HeaderIdempotencyKey, "k")
+	if !slices.Equal(replay.Forgotten, ids[:16]) {
+		t.Errorf("the replay names %d forgotten ids, want the first 16: %q", len(replay.Forgotten), replay.Forgotten)
+	}
+	if len(replay.Notes) != 1 || !strings.Contains(replay.Notes[0], "may have been forgotten") {
+		t.Errorf("the replay's notes are %q", replay.Notes)
+	}
+}

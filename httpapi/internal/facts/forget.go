@@ -75,9 +75,13 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	if len(expiring) > 0 {
 		remarks.add("of those, %q will still expire", expiring)
 	}
-	if len(out.Forgotten) == 0 && out.FormerVersions > 0 {
+	switch {
+	case len(out.NotFound) > 0 && withID(d.deleted, "") != nil: // a purge or trimming has removed ids from the result
+		remarks.add("this repeats an earlier call, whose response no longer has all ids; " +
+			"those in not_found may have been forgotten by that call")
+	case len(out.Forgotten) == 0 && out.FormerVersions > 0:
 		remarks.add("the memory itself was deleted before, and now its former versions are deleted too")
-	} else if len(out.NotFound) > 0 {
+	case len(out.NotFound) > 0:
 		remarks.add("no memory has the ids in not_found; search for the right ones")
 	}
 	if len(skipped) > 0 {

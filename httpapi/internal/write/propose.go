@@ -132,7 +132,7 @@ func (o *Operation) Submit(ctx context.Context, p *Proposal) (*command.Result, e
 		}
 		result, err := o.proposeInSteps(ctx, p)
 		w.noteWritten(result.GetIndex())
-		restorePurged(result, p.command)
+		o.restorePurged(result, p.command)
 		o.record(p.command, result, err)
 		w.opts.Metrics.Proposed(err)
 		if err != nil {

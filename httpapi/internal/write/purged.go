@@ -10,13 +10,16 @@ import (
 // restorePurged completes a replayed result from the repeated request. A purge removes from stored results what the
 // documents no longer have, and trimming what crowds a disk. For a result that neither has touched, this changes
 // nothing.
-func restorePurged(r *command.Result, c *command.Command) {
+func (o *Operation) restorePurged(r *command.Result, c *command.Command) {
 	if !r.GetReplayed() || !r.GetOutcome().Applied() {
 		return
 	}
 	results := r.GetItems()
 	if c.GetBatch() == nil {
 		results = []*command.Result{r}
+	}
+	if o.PlansAnew {
+		results = results[:min(1, len(results))]
 	}
 	for i, m := range mutationsOf(c) {
 		if i < len(results) {

@@ -190,6 +190,9 @@ type Operation struct {
 	// Found counts, by owner, the documents that the next DeleteDocuments or PatchDocuments will change. The audit log
 	// needs it, because the results of these commands name no owners.
 	Found OwnerCounts
+	// PlansAnew says that a retry of the request may send another batch, which has only its first document in common
+	// with the one whose result is stored.
+	PlansAnew bool
 
 	w *Writer
 	// texts are those for which AwaitVectors waits.
