@@ -78,7 +78,7 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 	switch {
 	case len(out.NotFound) > 0 && withID(d.deleted, "") != nil: // a purge or trimming has removed ids from the result
 		remarks.add("this repeats an earlier call, whose response no longer has all ids; " +
-			"those in not_found may have been forgotten by that call")
+			"those in not_found may have been forgotten by that call, or may be wrong; search to check")
 	case len(out.Forgotten) == 0 && out.FormerVersions > 0:
 		remarks.add("the memory itself was deleted before, and now its former versions are deleted too")
 	case len(out.NotFound) > 0:
