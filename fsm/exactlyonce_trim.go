@@ -19,10 +19,10 @@ import (
 const (
 	// largeResultBytes is the saving above which a result is large, and worth trimming.
 	largeResultBytes = 1 << 10
-	// namedItems is how many items of a batch keep the ids and owners of their documents. A replay takes the others
-	// from the request. Only remember and forget need stored ones, because their retries send other operations. Their
+	// The items of a batch keep their ids and owners until those ids take keptIDBytes. A replay takes the others from
+	// the request. Only remember and forget need stored ones, because their retries send other operations. Their
 	// batches begin with the documents that the call names.
-	namedItems = 16
+	keptIDBytes = 1 << 10
 	// trimPageBytes ends a page of results. It is several times what one entry can store, so that trimming keeps up
 	// with writers although its commands take turns with theirs.
 	trimPageBytes = 16 << 20
@@ -216,11 +216,13 @@ func trimSaving(row []byte) (saving int, keep []byte, err error) {
 		return 0, nil, err
 	}
 	before := proto.Size(r)
-	for i, part := range withItems(r) {
+	idBytes := 0
+	for _, part := range withItems(r) {
 		stays := byte(keepNames)
-		if i > namedItems { // the first part is the result itself
+		if idBytes >= keptIDBytes {
 			stays = keepNothing
 		}
+		idBytes += len(part.GetDocument().GetId())
 		purgeResult(part, stays)
 		keep = append(keep, stays)
 	}

@@ -124,27 +124,29 @@ func TestTrimmingLeavesSmallResults(t *testing.T) {
 
 // The ids of a batch would fill a disk as metadata does, although the batch doesn't make its documents any larger.
 func TestTrimmingLeavesOnlyTheFirstIDsOfABatch(t *testing.T) {
-	m := newMachine(t)
-	m.one(setLevel(storage.NewestLevel))
-	var mutations []*command.Mutation
-	for i := range 200 {
-		mutations = append(mutations, putDoc(fmt.Sprintf("%0200d", i)))
+	for _, tt := range []struct{ documents, idBytes, named int }{{200, 32, 32}, {10, 250, 5}} {
+		m := newMachine(t)
+		m.one(setLevel(storage.NewestLevel))
+		var mutations []*command.Mutation
+		for i := range tt.documents {
+			mutations = append(mutations, putDoc(fmt.Sprintf("%0*d", tt.idBytes, i)))
+		}
+		batch := keyed("batch", "r", batchOf(mutations...))
+		want := proto.CloneOf(m.one(batch))
+		want.Replayed = true
+		for _, item := range want.GetItems()[tt.named:] {
+			item.Document.Collection = ""
+			item.Document.Id = ""
+			item.Document.Owner = nil
+		}
+		if got := m.trim(1); !slices.Equal(got, []int{1}) {
+			t.Errorf("%+v: commands have trimmed %v results", tt, got)
+		}
+		if got := m.one(batch); !proto.Equal(got, want) {
+			t.Errorf("%+v: the batch is repeated as %.300s\nwant %.300s", tt, show(got), show(want))
+		}
+		m.verified()
 	}
-	batch := keyed("batch", "r", batchOf(mutations...))
-	want := proto.CloneOf(m.one(batch))
-	want.Replayed = true
-	for _, item := range want.GetItems()[namedItems:] {
-		item.Document.Collection = ""
-		item.Document.Id = ""
-		item.Document.Owner = nil
-	}
-	if got := m.trim(1); !slices.Equal(got, []int{1}) {
-		t.Errorf("commands have trimmed %v results", got)
-	}
-	if got := m.one(batch); !proto.Equal(got, want) {
-		t.Errorf("the batch is repeated as %.300s\nwant %.300s", show(got), show(want))
-	}
-	m.verified()
 }
 
 func TestACommandTrimsOnePage(t *testing.T) {

@@ -186,8 +186,8 @@ func TestATrimmedForgetNamesOnlyWhatItHasForgotten(t *testing.T) {
 
 	var replay wire.ForgetResult
 	n.want(t, 200, &replay, "POST", c+"/forget", request, wire.HeaderIdempotencyKey, "k")
-	if !slices.Equal(replay.Forgotten, ids[:16]) {
-		t.Errorf("the replay names %d forgotten ids, want the first 16: %q", len(replay.Forgotten), replay.Forgotten)
+	if !slices.Equal(replay.Forgotten, ids[:11]) {
+		t.Errorf("the replay names %d forgotten ids, want the first KiB: %q", len(replay.Forgotten), replay.Forgotten)
 	}
 	if len(replay.Notes) != 1 || !strings.Contains(replay.Notes[0], "may have been forgotten") {
 		t.Errorf("the replay's notes are %q", replay.Notes)
