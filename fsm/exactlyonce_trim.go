@@ -19,10 +19,10 @@ import (
 const (
 	// largeResultBytes is the saving above which a result is large, and worth trimming.
 	largeResultBytes = 1 << 10
-	// The items of a batch keep their ids and owners until those ids take keptIDBytes. A replay takes the others from
-	// the request. Only remember and forget need stored ones, because their retries send other operations. Their
+	// The items of a batch keep the names of their documents until those take keptNameBytes. A replay takes the others
+	// from the request. Only remember and forget need stored ones, because their retries send other operations. Their
 	// batches begin with the documents that the call names.
-	keptIDBytes = 1 << 10
+	keptNameBytes = 1 << 10
 	// trimPageBytes ends a page of results. It is several times what one entry can store, so that trimming keeps up
 	// with writers although its commands take turns with theirs.
 	trimPageBytes = 16 << 20
@@ -216,15 +216,20 @@ func trimSaving(row []byte) (saving int, keep []byte, err error) {
 		return 0, nil, err
 	}
 	before := proto.Size(r)
-	idBytes := 0
+	named := 0
 	for _, part := range withItems(r) {
 		stays := byte(keepNames)
-		if idBytes >= keptIDBytes {
+		if named >= keptNameBytes {
 			stays = keepNothing
 		}
-		idBytes += len(part.GetDocument().GetId())
+		named += nameBytes(part.GetDocument())
 		purgeResult(part, stays)
 		keep = append(keep, stays)
 	}
 	return before - proto.Size(r), keep, nil
+}
+
+// nameBytes returns the size of the fields that keepNames leaves of a document, and keepNothing doesn't.
+func nameBytes(d *command.ResultDocument) int {
+	return len(d.GetCollection()) + len(d.GetId()) + len(d.GetOwner().GetType()) + len(d.GetOwner().GetId())
 }

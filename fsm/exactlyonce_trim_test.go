@@ -124,12 +124,18 @@ func TestTrimmingLeavesSmallResults(t *testing.T) {
 
 // The ids of a batch would fill a disk as metadata does, although the batch doesn't make its documents any larger.
 func TestTrimmingLeavesOnlyTheFirstIDsOfABatch(t *testing.T) {
-	for _, tt := range []struct{ documents, idBytes, named int }{{200, 32, 32}, {10, 250, 5}} {
+	for _, tt := range []struct{ documents, idBytes, ownerBytes, named int }{
+		{documents: 200, idBytes: 26, ownerBytes: 1, named: 32},
+		{documents: 10, idBytes: 250, ownerBytes: 1, named: 4},
+		{documents: 10, idBytes: 1, ownerBytes: 250, named: 4},
+	} {
 		m := newMachine(t)
 		m.one(setLevel(storage.NewestLevel))
 		var mutations []*command.Mutation
 		for i := range tt.documents {
-			mutations = append(mutations, putDoc(fmt.Sprintf("%0*d", tt.idBytes, i)))
+			put := putDoc(fmt.Sprintf("%0*d", tt.idBytes, i))
+			put.GetPutDocument().Owner = &command.Owner{Type: "user", Id: strings.Repeat("o", tt.ownerBytes)}
+			mutations = append(mutations, put)
 		}
 		batch := keyed("batch", "r", batchOf(mutations...))
 		want := proto.CloneOf(m.one(batch))
