@@ -113,8 +113,10 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 	t.Parallel()
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	full := w.db.fileBytes(cfDocs)
-	w.makeLow(3 * mib)
+	// The tombstones stay in level 0 until the first round. The next test has RocksDB move them first.
+	must(t, w.db.setAutoCompactions(false))
 	w.deleteIf(func(i int) bool { return i%2 == 0 })
+	w.makeLow(2 * mib)
 	for round := 1; w.db.fileBytes(cfDocs) > full*6/10; round++ {
 		if _, err := w.ReclaimUrgently(t.Context(), 0); round == 10 {
 			t.Fatalf("%d of %d bytes are left: %v", w.db.fileBytes(cfDocs), full, err)
@@ -127,6 +129,32 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 	must(t, err)
 	if again, err := w.ReclaimUrgently(t.Context(), 0); again || err != nil {
 		t.Errorf("with nothing to free: %v, %v", again, err)
+	}
+}
+
+// RocksDB's own compactions cut the files of tombstones for steps of the usual size, which a round can't divide.
+//
+//test:long
+func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
+	t.Parallel()
+	w := newWasteful(t, smallDisk(t, 128*mib))
+	full := w.db.fileBytes(cfDocs)
+	must(t, w.db.setAutoCompactions(false))
+	w.deleteIf(func(i int) bool { return i%2 == 0 })
+	w.makeLow(mib)
+	must(t, w.db.setAutoCompactions(true))
+	eventually(t, "the tombstones have left level 0", func() bool { return w.db.largestStep(cfDocs) < int64(full/2) })
+	asked := false
+	for round := 1; w.db.fileBytes(cfDocs) > full*6/10; round++ {
+		_, err := w.ReclaimUrgently(t.Context(), 0)
+		missing := int64(w.db.missingBytes.Load())
+		if round == 10 || asked && missing > 0 {
+			t.Fatalf("round %d: %d of %d bytes are left: %v", round, w.db.fileBytes(cfDocs), full, err)
+		}
+		w.checkUsualCompactions()
+		asked = asked || missing > 0
+		w.db.opts.DiskLowBytes -= 2 * missing // the floor is half the mark
+		w.takeSnapshot()
 	}
 }
 
