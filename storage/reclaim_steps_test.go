@@ -121,6 +121,9 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 		if _, err := w.ReclaimUrgently(t.Context(), 0); round == 10 {
 			t.Fatalf("%d of %d bytes are left: %v", w.db.fileBytes(cfDocs), full, err)
 		}
+		if step := w.db.largestStep(cfDocs); step > 2*mib {
+			t.Fatalf("round %d has left a step of %d bytes, which is more than the room", round, step)
+		}
 		w.checkUsualCompactions()
 		w.takeSnapshot()
 	}
