@@ -181,6 +181,10 @@ type Parts struct {
 	// ResultsToTrim returns the next command that keeps the stored results below limit bytes, or nil. more asks for
 	// another call as soon as the command is applied.
 	ResultsToTrim func(ctx context.Context, limit uint64) (_ *command.Command, more bool, err error)
+	// ResultBytes returns what all stored results take on the disk, and HasQuota whether a collection has a quota for
+	// its owners. Unless both are set, an owner's stored results have no limit.
+	ResultBytes func() uint64
+	HasQuota    func(collection string) bool
 	// Costs bound the memory and the work of each entry that this node proposes.
 	Costs *EntryCosts
 	// Watched reports whether consumers of the change feed wait for the next entries to be applied.

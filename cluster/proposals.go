@@ -57,6 +57,8 @@ type proposal struct {
 	client      fair.Owner
 	collection  string
 	storedBytes int64 // command.Cost.Stored, once that is known
+	// keyed says that a client's command has an idempotency key, so that its result counts for proposals.shares.
+	keyed bool
 	// reserved says that the proposal holds proposals.reservation.
 	reserved bool
 
@@ -74,7 +76,7 @@ type proposal struct {
 // meanwhile. No timer delays a command, and the busier the disk, the larger the
 // entries. Owners take turns, and the commands of each stay in their order.
 //
-// Lock order: mu, the gate's.
+// Lock order: mu, and then that of the gate or of shares.
 type proposals struct {
 	o       Options
 	host    *Host
@@ -86,8 +88,9 @@ type proposals struct {
 	roster  *roster
 	clock   *majorityClock
 	// admit is Parts.Admit.
-	admit func(w contract.Write, propose bool) error
-	gate  *admission.Gate
+	admit  func(w contract.Write, propose bool) error
+	gate   *admission.Gate
+	shares *resultShares
 	// costs is nil if commands aren't charged. reservation has one unit, for a command that needs much memory.
 	costs       *EntryCosts
 	reservation *fair.Semaphore
@@ -122,6 +125,9 @@ func (g *Group) newProposals() *proposals {
 		transferring: make(chan struct{}, 1),
 		costs:        g.parts.Costs,
 		reservation:  fair.NewSemaphore(fair.Limits{Capacity: 1}),
+		shares: &resultShares{
+			log: g.log, disk: g.gate.Disk, resultBytes: g.parts.ResultBytes, hasQuota: g.parts.HasQuota,
+		},
 	}
 	p.nonEmpty = sync.NewCond(&p.mu)
 	return p
@@ -189,6 +195,12 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	pr.collection = w.Collection
 	pr.size = int64(len(encoded))
 	pr.divisible = w.Divisible
+	pr.keyed = c.GetIdempotency() != nil
+	if pr.keyed && !allowedWhenLow(c) {
+		if err := p.shares.check(pr.client, pr.collection); err != nil {
+			return nil, err
+		}
+	}
 	if isSmall(w, pr.size) {
 		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.collection, pr.size, allowedWhenLow(c))
 	} else {
@@ -471,6 +483,9 @@ func (p *proposals) settle(results []*command.Result, err error) {
 			pr.err = err
 		case len(results) == len(batch):
 			pr.result = results[i]
+			if pr.keyed {
+				p.shares.count(pr.client, pr.result)
+			}
 		default:
 			// The entry is committed, but this node is stopping, and will only apply it after its next start.
 			pr.err = &contract.OutcomeUnknownError{

@@ -240,6 +240,7 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*pr
 	pr.onAllowance = first.onAllowance
 	pr.client = first.client
 	pr.collection = first.collection
+	pr.keyed = first.keyed
 	pr.reserved = true
 	return pr, p.enqueue(pr)
 }

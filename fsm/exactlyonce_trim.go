@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
@@ -70,6 +69,14 @@ type resultPage struct {
 	more        bool   // the page is full
 }
 
+// ResultBytes returns the size of the stored results in RocksDB, including what awaits compaction. It is 0 once the
+// store is closed.
+func (f *FSM) ResultBytes() uint64 {
+	stats, _ := f.store.RocksDBStats()
+	family := stats.Families["idempotency"]
+	return family.LiveSSTBytes + family.MemtableBytes
+}
+
 // ResultsToTrim does one step of keeping the stored results below limit bytes. While they take more, it returns
 // commands that trim the large ones, oldest first, and spares the newest up to half the limit. The leader proposes the
 // command, if there is one, and calls again at once if more is set. A command that wasn't applied is returned again.
@@ -77,11 +84,7 @@ type resultPage struct {
 // Errors: those of View and of storage.
 func (f *FSM) ResultsToTrim(ctx context.Context, limit uint64) (_ *command.Command, more bool, err error) {
 	// RocksDB's figure only starts the work. It can't tell when to stop, because it falls only with later compactions.
-	stats, err := f.store.RocksDBStats()
-	if err != nil {
-		return nil, false, fmt.Errorf("fsm: measure the stored results: %w", err)
-	}
-	if family := stats.Families["idempotency"]; family.LiveSSTBytes+family.MemtableBytes <= limit {
+	if f.ResultBytes() <= limit {
 		return nil, false, nil
 	}
 	t := &f.trimmer

@@ -101,6 +101,8 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		BeforeSnapshot: s.store.Flush,
 		Expired:        s.fsm.Expired,
 		ResultsToTrim:  s.fsm.ResultsToTrim,
+		ResultBytes:    s.fsm.ResultBytes,
+		HasQuota:       s.hasQuota,
 		Watched:        s.fsm.Notifier().Watched,
 
 		// After one shard is recovered, the others search their logs for the transactions that it has lost. A node of
@@ -242,6 +244,17 @@ func (s *server) writesStopped() bool {
 func (s *server) compactionsJammed() bool {
 	stats, err := s.store.RocksDBStats()
 	return err == nil && stats.Jammed
+}
+
+// hasQuota reports whether a collection has a quota for its owners. In doubt it says no, so that a write passes.
+func (s *server) hasQuota(collection string) bool {
+	view, err := s.store.View()
+	if err != nil {
+		return false
+	}
+	defer view.Close()
+	c, err := view.Collection(collection)
+	return err == nil && c != nil && !c.Quota.IsZero()
 }
 
 func (s *server) storageStatus() (status wire.StorageStatus, dbBytes uint64, err error) {

@@ -3,10 +3,14 @@ package e2e
 import (
 	"crypto/rand"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -59,4 +63,65 @@ func TestStoredResponsesAreTrimmedOnASmallDisk(t *testing.T) {
 	if d.SnippetCount != turns {
 		t.Errorf("%d turns have made %d snippets", turns, d.SnippetCount)
 	}
+}
+
+// Ana's responses are too small to be trimmed, and take about 30 MiB together. The disk then has room for 16 MiB.
+func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	const limited, unlimited = "/v1/collections/limited", "/v1/collections/unlimited"
+	const writers, writesEach = 16, 1_800
+	disk := proctest.NewMemoryDisk(t, 400<<20)
+	n := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
+		n.Dir = filepath.Join(disk.Dir, n.ID)
+		return []string{"--disk-low-bytes", fmt.Sprint(lowMark)}
+	}}).Nodes[0]
+	n.Must(http.StatusCreated, http.MethodPut, limited, map[string]any{"quota": map[string]int{"bytes": 1 << 20}}, nil)
+	put := func(collection, owner, id string) error {
+		noise := make([]byte, 700)
+		_, _ = rand.Read(noise) // it never fails
+		path := fmt.Sprintf("%s/docs/%s?owner_type=user&owner_id=%s", collection, id, owner)
+		body := map[string]any{"metadata": map[string][]byte{"noise": noise}}
+		a, err := n.Do(t.Context(), http.MethodPut, path, body, wire.HeaderIdempotencyKey, rand.Text())
+		if err == nil && a.Status >= http.StatusMultipleChoices {
+			return fmt.Errorf("status %d: %.500s", a.Status, a.Body)
+		}
+		return err
+	}
+	var flood sync.WaitGroup
+	deadline := time.Now().Add(3 * time.Minute)
+	for writer := range writers {
+		flood.Go(func() {
+			for stored := 0; stored < writesEach; {
+				err := put(limited, "ana", fmt.Sprint("a", writer))
+				if err == nil {
+					stored++
+				} else if time.Now().After(deadline) { // on a busy machine, the storage may stall for a while
+					t.Errorf("on a roomy disk: %v", err)
+					return
+				}
+			}
+		})
+	}
+	flood.Wait()
+	n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil) // flushes what is in memory
+
+	proctest.Eventually(t, "only Ana is refused, and only where she has a quota", func() error {
+		disk.Fill(lowMark + 16<<20)
+		err := put(limited, "ana", "a0")
+		if err == nil {
+			return errNotYet
+		}
+		if !strings.Contains(err.Error(), "this owner's idempotency keys") {
+			disk.Release() // the node has grown since, and its disk is low for everybody
+			return err
+		}
+		if err := errors.Join(put(limited, "ben", "b"), put(unlimited, "ana", "a0")); err != nil {
+			return err
+		}
+		if put(limited, "ana", "a0") == nil { // the writes above may have passed only because the room has grown
+			return errNotYet
+		}
+		return nil
+	})
 }

@@ -1,0 +1,144 @@
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/snipdb/snipdb/cluster/admission"
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// A quota doesn't count stored results, and trimming leaves a part of each. This file keeps an owner with a quota from
+// filling the disk with those parts. See "A full disk" in DESIGN.md.
+
+const (
+	// leastResultShare is what an owner's results may take however little room the disk has.
+	leastResultShare = 8 << 20
+	// After trimming, a result takes at most trimmedResultBytes, plus trimmedItemBytes for each operation of a batch.
+	// Its key and its place in the queue of results take resultRowBytes.
+	trimmedResultBytes = 2 << 10
+	trimmedItemBytes   = 32
+	resultRowBytes     = 160
+	// The counts begin anew when the oldest counted result may expire, which it does after resultLifetime, or after
+	// maxStoredResults newer ones.
+	resultLifetime   = 24 * time.Hour
+	maxStoredResults = 1_000_000
+	// maxCountedOwners bounds the memory of the counts.
+	maxCountedOwners = 10_000
+	// shareRetryAfter is long, because an owner's share grows only when results expire or the disk gets more space.
+	shareRetryAfter = 30 * time.Second
+)
+
+// resultShares limits each owner's stored results by a dynamic threshold (Choudhury and Hahne): they may take as many
+// bytes as the disk has left above its mark. Stored results don't name their owner, so it counts those that this node
+// has proposed. It may thus miss some, but never counts an expired one.
+type resultShares struct {
+	log  *slog.Logger
+	disk func() admission.Disk
+	// resultBytes and hasQuota are those of Parts.
+	resultBytes func() uint64
+	hasQuota    func(collection string) bool
+
+	mu      sync.Mutex // guards the fields below
+	began   time.Time
+	results int // counted since began, also those without an owner
+	bytesOf map[fair.Owner]uint64
+	warned  time.Time
+}
+
+// check returns *contract.OverloadError if an owner's results have reached their share, and the owner has a quota in
+// that collection. Without one, the owner may fill the disk with documents anyway.
+func (s *resultShares) check(owner fair.Owner, collection string) error {
+	counted := s.counted(owner)
+	if counted <= leastResultShare || s.resultBytes == nil || s.hasQuota == nil {
+		return nil
+	}
+	disk := s.disk()
+	if disk.Mark == 0 || disk.Low { // on a low disk the gate refuses, which also makes the node free space
+		return nil
+	}
+	room := disk.Left - disk.Mark
+	share := max(room, leastResultShare)
+	if counted <= share || !s.hasQuota(collection) {
+		return nil
+	}
+	// The count ignores compression, so the size of all results may be the lower figure.
+	taken := min(counted, s.resultBytes())
+	if taken <= share {
+		return nil
+	}
+	s.warn(owner, collection, taken)
+	return &contract.OverloadError{
+		Reason:     contract.DiskLow,
+		RetryAfter: shareRetryAfter,
+		Detail: fmt.Sprintf("the responses that are stored under this owner's idempotency keys take about %d MiB, and "+
+			"the data disk has room for only %d MiB more: wait until they expire, which takes up to a day, or have "+
+			"the disk enlarged", taken>>20, room>>20),
+	}
+}
+
+func (s *resultShares) counted(owner fair.Owner) uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.renew()
+	return s.bytesOf[owner]
+}
+
+func (s *resultShares) warn(owner fair.Owner, collection string, bytes uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.warned) < trimWarningInterval {
+		return
+	}
+	s.warned = time.Now()
+	s.log.Warn("an owner's stored responses take more than the disk has left: that owner's writes are refused",
+		"owner", string(owner), "collection", collection, "bytes", bytes)
+}
+
+// count adds the result of a command that has an idempotency key.
+func (s *resultShares) count(owner fair.Owner, r *command.Result) {
+	if r.GetReplayed() {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.renew()
+	s.results++
+	// Only an owner of documents has a slash. The other clients are tokens, each of which may serve many users.
+	if !strings.Contains(string(owner), "/") {
+		return
+	}
+	trimmed := min(proto.Size(r), trimmedResultBytes+trimmedItemBytes*len(r.GetItems()))
+	s.bytesOf[owner] += uint64(resultRowBytes + trimmed)
+	if len(s.bytesOf) > maxCountedOwners {
+		s.forgetLightOwners()
+	}
+}
+
+// renew begins the counts anew if their window is over. The caller holds mu.
+func (s *resultShares) renew() {
+	if s.bytesOf == nil || time.Since(s.began) >= resultLifetime || s.results >= maxStoredResults {
+		s.began = time.Now()
+		s.results = 0
+		s.bytesOf = map[fair.Owner]uint64{}
+	}
+}
+
+// forgetLightOwners drops the counts of at most twice the mean, which are at least half of them by Markov's inequality.
+// The caller holds mu.
+func (s *resultShares) forgetLightOwners() {
+	var sum uint64
+	for _, bytes := range s.bytesOf {
+		sum += bytes
+	}
+	light := 2 * sum / uint64(len(s.bytesOf))
+	maps.DeleteFunc(s.bytesOf, func(_ fair.Owner, bytes uint64) bool { return bytes <= light })
+}
