@@ -10,7 +10,7 @@ import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
 import * as effects from "./effects.js";
 import { hasLink, headline, isGenerated, loadFacts, loadFormerVersions } from "./facts.js";
-import { ago, ahead, counted, moment, ownerName } from "./format.js";
+import { ago, counted, exactlyAhead, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 import { isObject, parseExactly, patchFor, print, userFields } from "./metadata.js";
@@ -600,7 +600,7 @@ export function documentPage(collection, id, params, tools) {
     const current = own?.replaced_by && { id: own.current_id ?? own.replaced_by, owner };
     /** @param {{ id: string, owner?: import("./api.js").Owner, text?: string }} one */
     const link = (one) => h("a", { href: address(collection, one) }, headline(one.text ?? "") || one.id);
-    const when = (/** @type {string} */ time) => h("time", { datetime: time }, `${ahead(time)}, ${moment(time)}`);
+    const when = (/** @type {string} */ time) => h("time", { datetime: time }, exactlyAhead(time));
     return [
       current && fact("Former version of", link(versions.get(documentKey(current)) ?? current)),
       own?.returns_at && fact("Returns", when(own.returns_at)),

@@ -55,11 +55,17 @@ export function ago(time) {
   return seconds < 30 * 86400 ? `${span(seconds)} ago` : date.format(new Date(time));
 }
 
-/** "in 5 days". @param {string} time */
+/** "in 5 days", or the date of what is more than a month away. @param {string} time */
 export function ahead(time) {
   const seconds = (Date.parse(time) - Date.now()) / 1000;
   if (seconds < 5) return "now";
   return seconds < 30 * 86400 ? `in ${span(seconds)}` : `on ${date.format(new Date(time))}`;
+}
+
+/** Like `ahead`, and with the exact time, which takes the place of a date. @param {string} time */
+export function exactlyAhead(time) {
+  const roughly = ahead(time);
+  return roughly.startsWith("on ") ? `on ${moment(time)}` : `${roughly}, ${moment(time)}`;
 }
 
 /** The current time with the browser's offset, as a search's `now` takes it: 2026-05-08T18:00:00+09:00. */

@@ -260,7 +260,7 @@ export function importing(collection, files, tools) {
           tools.redraw();
         },
       }),
-      h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced whole."),
+      h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced whole, with their vectors."),
       refusal && h("p.problem", { role: "alert" }, refusal),
       // A new collection needs this too: rows with ids of their own are only found later if this upload marks them.
       h(

@@ -216,6 +216,10 @@ async function lifetimes(user) {
   await user.saved();
   const facts = (await recall()).map((fact) => [fact.text, fact.expires_at]);
   assert.deepEqual(facts, [["Ana is in Roma.", rome.expires_at]]);
+
+  const lease = await remember("Ana has a lease.", { days: 400 });
+  await go(`${name}/${lease.id}`, "Ana has a lease.");
+  assert.match(await page.locator("dl.facts").innerText(), /Expires\s+on \w+ \d+, \d{4}, \d+:/);
 }
 
 async function exactValues(user) {
