@@ -14,8 +14,10 @@ import (
 // model decides.
 
 const (
-	// similarMemories is how many neighbours remember offers at most.
-	similarMemories = 3
+	// similarMemories is how many of the nearest neighbours remember offers at most. similarTemporary more places are
+	// for temporary facts that hide a neighbour.
+	similarMemories  = 3
+	similarTemporary = 3
 	// similarRelevance is the lowest relevance of a neighbour. It is low enough to include weak hits, because a
 	// needless suggestion only costs the agent a few tokens.
 	similarRelevance = 0.4
@@ -62,6 +64,7 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 		request.Owners = []wire.Owner{*out.Owner}
 	}
 	onlyRemembered := allOf(encode(fields{hashField: fields{"$exists": true}}), withoutLink)
+	var waiting []wire.Hit
 	for _, filter := range []json.RawMessage{nil, onlyRemembered} {
 		request.Filter = filter
 		found, err := m.store.Search(ctx, request)
@@ -70,7 +73,15 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 		}
 		// Hits aren't ordered by their relevance, so the last one alone doesn't tell whether neighbours follow.
 		mayHaveMore := len(found.Hits) == similarHits && slices.ContainsFunc(found.Hits[similarHits/2:], isNeighbour)
-		if err := m.addNeighbours(ctx, found.Hits, out); err != nil {
+		neighbours := slices.DeleteFunc(found.Hits, func(hit wire.Hit) bool {
+			return !sameOwner(hit.Owner, out.Owner) || !isNeighbour(hit)
+		})
+		for _, hit := range neighbours {
+			if mayReturn(hit) {
+				waiting = append(waiting, hit)
+			}
+		}
+		if err := m.addNeighbours(ctx, neighbours, out, similarMemories, false); err != nil {
 			return err
 		}
 		// The second search is for when chats, files or former versions have crowded out the memories.
@@ -78,20 +89,31 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 			break
 		}
 	}
-	return nil
+	// An outdated fact that is current shows up in later searches. One that waits behind a temporary fact comes back
+	// unnoticed, so nearer neighbours must not crowd it out.
+	return m.addNeighbours(ctx, waiting, out, similarMemories+similarTemporary, true)
 }
 
-// addNeighbours adds the current versions of hits, until there are similarMemories. It offers only what can be
+// mayReturn reports whether a hit is marked as a former version that is current again once its successor is gone.
+func mayReturn(hit wire.Hit) bool {
+	var mark fields
+	_ = json.Unmarshal(rawFields(hit.Metadata)[replacedTextField], &mark) // most hits have none
+	return mark[suspendedByField] != nil || mark[needsSuccessorField] == true
+}
+
+// addNeighbours adds the current versions of hits, until out.Similar has limit facts. It offers only what can be
 // replaced.
-func (m *memory) addNeighbours(ctx context.Context, hits []wire.Hit, out *wire.RememberResult) error {
-	hits = slices.DeleteFunc(hits, func(hit wire.Hit) bool {
-		return !sameOwner(hit.Owner, out.Owner) || !isNeighbour(hit)
-	})
+func (m *memory) addNeighbours(
+	ctx context.Context, hits []wire.Hit, out *wire.RememberResult, limit int, onlyTemporary bool,
+) error {
 	for found, err := range m.matches(ctx, hits, true) {
-		if err != nil || len(out.Similar) == similarMemories {
+		if err != nil || len(out.Similar) == limit {
 			return err
 		}
 		doc := found.doc
+		if onlyTemporary && doc.ExpiresAt == nil {
+			continue
+		}
 		if hasPassages(doc) && rawFields(doc.Metadata)[hashField] != nil { // only then does isRecord need the text
 			if err := m.inspect(ctx, doc); err != nil {
 				return err

@@ -47,7 +47,7 @@ func (m *memories) willReturn(ctx context.Context, c caller, facts []wire.Fact, 
 		}
 	}
 	returning := make([][]returningMemory, len(facts))
-	var anyShown, anyChangeable, incomplete bool
+	var anyShown, anyChangeable, maySayMore, incomplete bool
 	for _, ofOwner := range temporary {
 		waiting, more, err := m.readWaiting(ctx, c, ofOwner)
 		incomplete = incomplete || more || err != nil
@@ -61,15 +61,21 @@ func (m *memories) willReturn(ctx context.Context, c caller, facts []wire.Fact, 
 				ID: f.ID, Owner: m.shownOwner(f.Owner), Text: f.Text, Partial: f.SnippetCount > 1,
 			})
 			anyShown = true
-			anyChangeable = anyChangeable || m.mayChange(f.Owner)
+			if m.mayChange(f.Owner) && !m.readOnly {
+				anyChangeable = true
+				maySayMore = maySayMore || f.SnippetCount > 1 || !f.Verbatim // a note often has several facts
+			}
 		}
 	}
 	advised := strings.Contains(out.Note, "will never be true again") // by the node, in its response to remember
 	if anyShown && !advised {
 		out.note("the memories in will_return are current again when the temporary one expires")
 	}
-	if anyChangeable && !m.readOnly && !advised {
+	if anyChangeable && !advised {
 		out.note("if one of them will never be true again, call forget with its id, which keeps the temporary memory")
+	}
+	if maySayMore {
+		out.note("forget deletes a whole text, so read a partial one first, and remember the parts that are still true")
 	}
 	if incomplete {
 		out.note("not all memories that return when a temporary one expires could be listed; " +

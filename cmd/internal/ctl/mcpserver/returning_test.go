@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-const forgetAdvice = "call forget with its id"
+const (
+	forgetAdvice = "call forget with its id"
+	readAdvice   = "read a partial one first"
+)
 
 // withReturning is a memory in a tool's result, or the result of remember or read.
 type withReturning struct {
@@ -50,7 +54,7 @@ func moveDuringATrip(m memoryTest) {
 	for _, search := range []toolInput{{}, {"query": "home"}, {"query": "Rome"}, {"history": true}} {
 		a.seesReturning("search", search, "Home Porto", "Office")
 	}
-	a.must("search", toolInput{"query": "home"}, porto, forgetAdvice)
+	a.must("search", toolInput{"query": "home"}, porto, forgetAdvice, "!"+readAdvice)
 	a.isRefused("remember", toolInput{"text": "Home Lyon", "replaces": porto}, "forget its id")
 	a.seesReturning("remember", toolInput{"text": "Home Lyon"}, "Home Porto", "Office")
 
@@ -72,12 +76,40 @@ func notesWillReturn(m memoryTest) {
 	home := a.replace("Porto", "older")
 	rome := a.stores(toolInput{"text": "Rome", "days": 7, "replaces": []string{home, "lasting", "brief"}})
 	a.seesReturning("search", toolInput{}, "Porto", "lasting")
+	a.must("search", toolInput{}, readAdvice)
 
 	// The note stays linked to Rome, which is now a former version.
 	naples := a.replace("Naples", rome)
 	a.seesReturning("read", toolInput{"id": naples}, "Porto", "lasting")
 	m.expire("brief", rome, naples)
 	a.has("Porto", "lasting", "older>Porto")
+}
+
+func TestNearerMemoriesDoNotHideAReturningOne(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	a := m.agent()
+	for _, id := range []string{"note", "outdated"} {
+		m.request(http.StatusCreated, http.MethodPut, m.path("/docs/"+id), toolInput{"content": "Ana's " + id}, nil)
+	}
+	a.stores(toolInput{"text": "Rome", "days": 7, "replaces": a.remember("Ana lives in Porto")})
+	a.stores(toolInput{"text": "Oslo", "days": 7, "replaces": "note"})
+	a.stores(toolInput{"text": "Permanent", "replaces": "outdated"})
+	for _, subject := range []string{"job", "flat", "sister"} {
+		a.remember("Ana has a " + subject + " in Berlin, and moved")
+	}
+	move := toolInput{"text": "Ana has moved to Berlin"}
+	a.seesReturning("remember", move, "Ana lives in Porto", "Ana's note")
+	a.must("remember", move, "job", "flat", "sister", "!Permanent")
+}
+
+func TestALongReturningMemoryIsReadBeforeItIsForgotten(t *testing.T) {
+	t.Parallel()
+	m := newMemoryTest(t)
+	a := m.agent()
+	long := a.remember(strings.Repeat("Ana lives in Porto. ", 200))
+	a.stores(toolInput{"text": "Rome", "days": 7, "replaces": long}, `"partial":true`, readAdvice)
+	m.agent(readOnly).must("search", toolInput{}, `"partial":true`, "!"+readAdvice)
 }
 
 func TestReplacedNotesDoNotHideAReturningMemory(t *testing.T) {
