@@ -147,16 +147,21 @@ func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
 	w.makeLow(mib)
 	must(t, w.db.setAutoCompactions(true))
 	eventually(t, "the tombstones have left level 0", func() bool { return w.db.largestStep(cfDocs) < int64(full/2) })
-	asked := false
+	w.takeSnapshot()
+	w.makeLow(-mib) // with any room, a step might end before the free space is checked
+	if _, err := w.ReclaimUrgently(t.Context(), 0); !errors.Is(err, errNoRoom) {
+		t.Fatalf("without room: %v", err)
+	}
+	room := int64(w.db.missingBytes.Load()) - mib
+	if output := int64(usualStepFiles * 256 * kib / 2); room < output {
+		t.Fatalf("the round asks for a room of %d bytes, but a step writes %d", room, output)
+	}
+	w.makeLow(room)
 	for round := 1; w.db.fileBytes(cfDocs) > full*6/10; round++ {
-		_, err := w.ReclaimUrgently(t.Context(), 0)
-		missing := int64(w.db.missingBytes.Load())
-		if round == 10 || asked && missing > 0 {
+		if _, err := w.ReclaimUrgently(t.Context(), 0); err != nil || round == 10 {
 			t.Fatalf("round %d: %d of %d bytes are left: %v", round, w.db.fileBytes(cfDocs), full, err)
 		}
 		w.checkUsualCompactions()
-		asked = asked || missing > 0
-		w.db.opts.DiskLowBytes -= 2 * missing // the floor is half the mark
 		w.takeSnapshot()
 	}
 }
