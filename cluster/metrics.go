@@ -32,6 +32,7 @@ type metrics struct {
 	appendsRefused prometheus.Counter
 	diskTransfers  prometheus.Counter
 	trimmedResults prometheus.Counter
+	shareRefusals  prometheus.Counter
 }
 
 // The values of the labels.
@@ -87,6 +88,8 @@ func newMetrics(registerer prometheus.Registerer) *metrics {
 			"How often this node, as leader, gave the leadership away because its disk was low or slow."),
 		trimmedResults: counter("trimmed_responses_total",
 			"Stored responses that this node, as leader, trimmed because they took too much of a voter's disk."),
+		shareRefusals: counter("response_share_refusals_total",
+			"Writes that this node, as leader, refused because their owner's stored responses crowd the disk."),
 	}
 	m.showAll()
 	return m

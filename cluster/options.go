@@ -182,7 +182,7 @@ type Parts struct {
 	// another call as soon as the command is applied.
 	ResultsToTrim func(ctx context.Context, limit uint64) (_ *command.Command, more bool, err error)
 	// ResultBytes returns what all stored results take on the disk, and HasQuota whether a collection has a quota for
-	// its owners. Unless both are set, an owner's stored results have no limit.
+	// its owners. Unless both and Costs are set, an owner's stored results have no limit.
 	ResultBytes func() uint64
 	HasQuota    func(collection string) bool
 	// Costs bound the memory and the work of each entry that this node proposes.

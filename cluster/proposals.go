@@ -58,7 +58,8 @@ type proposal struct {
 	collection  string
 	storedBytes int64 // command.Cost.Stored, once that is known
 	// keyed says that a client's command has an idempotency key, so that its result counts for proposals.shares.
-	keyed bool
+	// needsShare says that it is no deletion either, so that it is refused if its client's share is used up.
+	keyed, needsShare bool
 	// reserved says that the proposal holds proposals.reservation.
 	reserved bool
 
@@ -126,7 +127,8 @@ func (g *Group) newProposals() *proposals {
 		costs:        g.parts.Costs,
 		reservation:  fair.NewSemaphore(fair.Limits{Capacity: 1}),
 		shares: &resultShares{
-			log: g.log, disk: g.gate.Disk, resultBytes: g.parts.ResultBytes, hasQuota: g.parts.HasQuota,
+			log: g.log, metrics: g.metrics, disk: g.gate.Disk,
+			resultBytes: g.parts.ResultBytes, hasQuota: g.parts.HasQuota,
 		},
 	}
 	p.nonEmpty = sync.NewCond(&p.mu)
@@ -196,11 +198,7 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	pr.size = int64(len(encoded))
 	pr.divisible = w.Divisible
 	pr.keyed = c.GetIdempotency() != nil
-	if pr.keyed && !allowedWhenLow(c) {
-		if err := p.shares.check(pr.client, pr.collection); err != nil {
-			return nil, err
-		}
-	}
+	pr.needsShare = pr.keyed && !allowedWhenLow(c) && !w.Forgets
 	if isSmall(w, pr.size) {
 		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.collection, pr.size, allowedWhenLow(c))
 	} else {

@@ -140,6 +140,11 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 		p.log.Warn("proposing a command without knowing its cost", "error", err)
 		return verdict{instruction: joinEntry}
 	}
+	if pr.needsShare && !cost.Mandatory { // only the cost tells a retry, which stores nothing, from a new write
+		if err := p.shares.check(pr.client, pr.collection); err != nil {
+			return refusal(err)
+		}
+	}
 	pr.storedBytes = cost.Stored
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
 	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
@@ -241,6 +246,7 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*pr
 	pr.client = first.client
 	pr.collection = first.collection
 	pr.keyed = first.keyed
+	pr.needsShare = first.needsShare
 	pr.reserved = true
 	return pr, p.enqueue(pr)
 }

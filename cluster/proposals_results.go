@@ -17,7 +17,7 @@ import (
 )
 
 // A quota doesn't count stored results, and trimming leaves a part of each. This file keeps an owner with a quota from
-// filling the disk with those parts. See "A full disk" in DESIGN.md.
+// filling the disk with those parts, except by deletions, which are never refused. See "A full disk" in DESIGN.md.
 
 const (
 	// leastResultShare is what an owner's results may take however little room the disk has.
@@ -35,23 +35,30 @@ const (
 	maxCountedOwners = 10_000
 	// shareRetryAfter is long, because an owner's share grows only when results expire or the disk gets more space.
 	shareRetryAfter = 30 * time.Second
+	// measureInterval is how long the size of all results is reused. Reading it takes too long for each write.
+	measureInterval = time.Second
 )
 
 // resultShares limits each owner's stored results by a dynamic threshold (Choudhury and Hahne): they may take as many
 // bytes as the disk has left above its mark. Stored results don't name their owner, so it counts those that this node
-// has proposed. It may thus miss some, but never counts an expired one.
+// has proposed, and misses those of other leaders.
 type resultShares struct {
-	log  *slog.Logger
-	disk func() admission.Disk
+	log     *slog.Logger
+	metrics *metrics
+	disk    func() admission.Disk
 	// resultBytes and hasQuota are those of Parts.
 	resultBytes func() uint64
 	hasQuota    func(collection string) bool
+
+	// Only check uses allBytes and measured, on the goroutine that proposes.
+	allBytes uint64
+	measured time.Time
 
 	mu      sync.Mutex // guards the fields below
 	began   time.Time
 	results int // counted since began, also those without an owner
 	bytesOf map[fair.Owner]uint64
-	warned  time.Time
+	logged  map[fair.Owner]bool // the owners whose refusal the log has reported since began
 }
 
 // check returns *contract.OverloadError if an owner's results have reached their share, and the owner has a quota in
@@ -67,19 +74,24 @@ func (s *resultShares) check(owner fair.Owner, collection string) error {
 	}
 	room := disk.Left - disk.Mark
 	share := max(room, leastResultShare)
-	if counted <= share || !s.hasQuota(collection) {
+	if counted <= share {
 		return nil
+	}
+	if time.Since(s.measured) >= measureInterval {
+		s.allBytes = s.resultBytes()
+		s.measured = time.Now()
 	}
 	// The count ignores compression, so the size of all results may be the lower figure.
-	taken := min(counted, s.resultBytes())
-	if taken <= share {
+	taken := min(counted, s.allBytes)
+	if taken <= share || !s.hasQuota(collection) {
 		return nil
 	}
-	s.warn(owner, collection, taken)
+	s.metrics.shareRefusals.Inc()
+	s.logRefusal(owner, collection, taken)
 	return &contract.OverloadError{
 		Reason:     contract.DiskLow,
 		RetryAfter: shareRetryAfter,
-		Detail: fmt.Sprintf("the responses that are stored under this owner's idempotency keys take about %d MiB, and "+
+		Detail: fmt.Sprintf("the responses that are stored for retries of this owner's writes take about %d MiB, and "+
 			"the data disk has room for only %d MiB more: wait until they expire, which takes up to a day, or have "+
 			"the disk enlarged", taken>>20, room>>20),
 	}
@@ -92,27 +104,27 @@ func (s *resultShares) counted(owner fair.Owner) uint64 {
 	return s.bytesOf[owner]
 }
 
-func (s *resultShares) warn(owner fair.Owner, collection string, bytes uint64) {
+func (s *resultShares) logRefusal(owner fair.Owner, collection string, bytes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if time.Since(s.warned) < trimWarningInterval {
+	if s.logged[owner] {
 		return
 	}
-	s.warned = time.Now()
+	s.logged[owner] = true
 	s.log.Warn("an owner's stored responses take more than the disk has left: that owner's writes are refused",
 		"owner", string(owner), "collection", collection, "bytes", bytes)
 }
 
 // count adds the result of a command that has an idempotency key.
 func (s *resultShares) count(owner fair.Owner, r *command.Result) {
-	if r.GetReplayed() {
-		return
+	if r.GetReplayed() || !r.GetOutcome().Kept() || r.GetOutcome() == command.Outcome_KEY_REUSED {
+		return // nothing was stored
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.renew()
 	s.results++
-	// Only an owner of documents has a slash. The other clients are tokens, each of which may serve many users.
+	// A client with a slash stands for one owner of documents. The others are tokens, which may serve many users.
 	if !strings.Contains(string(owner), "/") {
 		return
 	}
@@ -129,6 +141,7 @@ func (s *resultShares) renew() {
 		s.began = time.Now()
 		s.results = 0
 		s.bytesOf = map[fair.Owner]uint64{}
+		s.logged = map[fair.Owner]bool{}
 	}
 }
 

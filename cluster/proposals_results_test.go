@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -29,6 +33,7 @@ func newCrowdedShares(client fair.Owner) (*resultShares, *sharesInputs) {
 	in := &sharesInputs{disk: admission.Disk{Mark: 64 << 20, Left: 74 << 20}, all: 1 << 30, hasQuota: true}
 	s := &resultShares{
 		log:         slog.New(slog.DiscardHandler),
+		metrics:     &metrics{shareRefusals: prometheus.NewCounter(prometheus.CounterOpts{Name: "refusals"})},
 		disk:        func() admission.Disk { return in.disk },
 		resultBytes: func() uint64 { return in.all },
 		hasQuota:    func(string) bool { return in.hasQuota },
@@ -81,8 +86,10 @@ func TestResultsThatMayHaveExpiredDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := newCrowdedShares("user/ana")
 		time.Sleep(resultLifetime - time.Second)
-		for range maxStoredResults {
+		for range maxStoredResults { // these store nothing
 			s.count("user/ben", &command.Result{Replayed: true})
+			s.count("user/ben", &command.Result{Outcome: command.Outcome_WRITE_CONFLICT})
+			s.count("user/ben", &command.Result{Outcome: command.Outcome_KEY_REUSED})
 		}
 		if s.check("user/ana", "c") == nil {
 			t.Error("the count has ended before any result")
@@ -128,6 +135,9 @@ func TestWhichWritesOfACrowdingOwnerAreRefused(t *testing.T) {
 	c.parts = func(_ string, p *Parts) {
 		p.ResultBytes = func() uint64 { return plenty }
 		p.HasQuota = func(string) bool { return true }
+		p.Costs = &EntryCosts{Estimate: func(_ context.Context, cmd *command.Command, _ int64) (command.Cost, error) {
+			return command.Cost{Mandatory: cmd.GetMutation().GetPutDocument().GetTitle() == "retry"}, nil
+		}}
 	}
 	c.three()
 	leader := c.leader()
@@ -150,24 +160,33 @@ func TestWhichWritesOfACrowdingOwnerAreRefused(t *testing.T) {
 	free.Store(2 * mark)
 	waitFor(t, "the leader sees the disk", func() bool { return leader.gate.Disk().Left == 2*mark })
 
+	ana := writeOf("user/ana")
+	forget := ana
+	forget.Forgets = true
 	for _, n := range []*testNode{leader, c.follower()} {
 		deletion := put("d", "")
 		deletion.GetMutation().Op = &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: "d"}}
 		for _, row := range []struct {
-			name, owner string
-			command     *command.Command
-			refused     bool
+			name    string
+			write   contract.Write
+			command *command.Command
+			refused bool
 		}{
-			{"a write with a key", "user/ana", keyed(put("d", "")), true},
-			{"a write without a key", "user/ana", put("d", ""), false},
-			{"a deletion", "user/ana", keyed(deletion), false},
-			{"another owner's write", "user/ben", keyed(put("d", "")), false},
+			{"a write with a key", ana, keyed(put("d", "")), true},
+			{"a write without a key", ana, put("d", ""), false},
+			{"a retry", ana, keyed(put("d", "retry")), false},
+			{"a write for forget", forget, keyed(put("d", "")), false},
+			{"a deletion", ana, keyed(deletion), false},
+			{"another owner's write", writeOf("user/ben"), keyed(put("d", "")), false},
 		} {
-			_, err := n.ProposeFor(t.Context(), writeOf(row.owner), row.command)
+			_, err := n.ProposeFor(t.Context(), row.write, row.command)
 			if (err != nil) != row.refused || row.refused && contract.Outcome(err) != contract.OutcomeNotApplied {
 				t.Errorf("%s, at %s: %v", row.name, n.id, err)
 			}
 		}
+	}
+	if refusals := testutil.ToFloat64(leader.metrics.shareRefusals); refusals != 2 {
+		t.Errorf("%v refusals are counted, want 2", refusals)
 	}
 	if commands, _ := leader.gate.InFlight(); commands != 0 || !leader.gate.MayLead() {
 		t.Errorf("%d commands are in flight, or the refusals make the leader hand over", commands)

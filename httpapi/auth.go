@@ -232,5 +232,6 @@ func (c *call) origin(operations int) contract.Write {
 		Operations:    operations,
 		Line:          c.route.Kind == byStream,
 		Owner:         string(fair.OwnerOf(c.ctx())),
+		Forgets:       c.route.forgets(),
 	}
 }

@@ -99,8 +99,10 @@ func (r *route) writes() bool { return r.Kind >= byProposal }
 // its body is parsed.
 func (r *route) mayOnlyDelete() bool {
 	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch") ||
-		strings.HasSuffix(r.Path, "/points/delete") || strings.HasSuffix(r.Path, "/forget")
+		strings.HasSuffix(r.Path, "/points/delete") || r.forgets()
 }
+
+func (r *route) forgets() bool { return strings.HasSuffix(r.Path, "/forget") }
 
 // body describes the body of a route's requests. The zero value means that there is none.
 type body struct {

@@ -87,6 +87,8 @@ type Write struct {
 	Divisible bool `json:"divisible,omitempty"`
 	// Owner is the fair.Owner of the write. The leader charges a small write to this owner's allowance.
 	Owner string `json:"owner,omitempty"`
+	// Forgets is true for the writes of a request to forget facts. That is a deletion, even if it relinks other facts.
+	Forgets bool `json:"forgets,omitempty"`
 }
 
 // Use is how many writes one shard's leader has charged to the rate limit of a collection or token.

@@ -49,7 +49,7 @@ type RememberResult struct {
 	Inherited json.RawMessage `json:"inherited,omitempty"`
 	Lost      *LostParts      `json:"lost,omitempty"`
 	// Similar has up to three current facts of the owner that the text may make outdated. To replace one, repeat the
-	// request with its id in replaces. Up to three temporary facts may follow, behind which such a fact waits to return.
+	// request with its id in replaces. Up to three temporary facts may follow, behind which such a fact may be waiting.
 	Similar []Fact `json:"similar,omitempty"`
 	// Notes say what else has happened, for a person or a language model.
 	Notes []string `json:"notes,omitempty"`

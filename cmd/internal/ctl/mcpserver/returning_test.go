@@ -16,7 +16,7 @@ import (
 
 const (
 	forgetAdvice = "call forget with its id"
-	readAdvice   = "read a partial one first"
+	readAdvice   = "read it first if it is partial"
 )
 
 // withReturning is a memory in a tool's result, or the result of remember or read.

@@ -77,16 +77,27 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 		return []string{"--disk-low-bytes", fmt.Sprint(lowMark)}
 	}}).Nodes[0]
 	n.Must(http.StatusCreated, http.MethodPut, limited, map[string]any{"quota": map[string]int{"bytes": 1 << 20}}, nil)
-	put := func(collection, owner, id string) error {
-		noise := make([]byte, 700)
-		_, _ = rand.Read(noise) // it never fails
-		path := fmt.Sprintf("%s/docs/%s?owner_type=user&owner_id=%s", collection, id, owner)
-		body := map[string]any{"metadata": map[string][]byte{"noise": noise}}
-		a, err := n.Do(t.Context(), http.MethodPut, path, body, wire.HeaderIdempotencyKey, rand.Text())
+	send := func(method, path, key string, body any) error {
+		a, err := n.Do(t.Context(), method, path, body, wire.HeaderIdempotencyKey, key)
 		if err == nil && a.Status >= http.StatusMultipleChoices {
 			return fmt.Errorf("status %d: %.500s", a.Status, a.Body)
 		}
 		return err
+	}
+	post := func(route, key string, body any) error { return send(http.MethodPost, limited+"/"+route, key, body) }
+	put := func(collection, owner, id string) error {
+		noise := make([]byte, 700)
+		_, _ = rand.Read(noise) // it never fails
+		path := fmt.Sprintf("%s/docs/%s?owner_type=user&owner_id=%s", collection, id, owner)
+		return send(http.MethodPut, path, rand.Text(), map[string]any{"metadata": map[string][]byte{"noise": noise}})
+	}
+	// To forget this fact also patches the note that it has replaced.
+	ana := wire.Owner{Type: "user", ID: "ana"}
+	fact := map[string]any{"owner": ana, "id": "fact", "text": "A fact.", "replaces": []string{"note"}}
+	note := map[string]any{"owner": ana, "content": "A note."}
+	n.Must(http.StatusCreated, http.MethodPut, limited+"/docs/note", note, nil)
+	if err := post("remember", "first", fact); err != nil {
+		t.Fatal(err)
 	}
 	var flood sync.WaitGroup
 	deadline := time.Now().Add(3 * time.Minute)
@@ -106,17 +117,19 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 	flood.Wait()
 	n.Must(http.StatusOK, http.MethodPost, "/v1/cluster/snapshot", nil, nil) // flushes what is in memory
 
-	proctest.Eventually(t, "only Ana is refused, and only where she has a quota", func() error {
+	proctest.Eventually(t, "only Ana's new writes are refused, and only where she has a quota", func() error {
 		disk.Fill(lowMark + 16<<20)
 		err := put(limited, "ana", "a0")
 		if err == nil {
 			return errNotYet
 		}
-		if !strings.Contains(err.Error(), "this owner's idempotency keys") {
+		if !strings.Contains(err.Error(), "retries of this owner's writes") {
 			disk.Release() // the node has grown since, and its disk is low for everybody
 			return err
 		}
-		if err := errors.Join(put(limited, "ben", "b"), put(unlimited, "ana", "a0")); err != nil {
+		retried := post("remember", "first", fact)
+		forgotten := post("forget", rand.Text(), map[string]any{"owner": ana, "ids": []string{"fact"}})
+		if err := errors.Join(retried, forgotten, put(limited, "ben", "b"), put(unlimited, "ana", "a0")); err != nil {
 			return err
 		}
 		if put(limited, "ana", "a0") == nil { // the writes above may have passed only because the room has grown
