@@ -20,8 +20,6 @@ import (
 // filling the disk with those parts, except by deletions, which are never refused. See "A full disk" in DESIGN.md.
 
 const (
-	// leastResultShare is what an owner's results may take however little room the disk has.
-	leastResultShare = 8 << 20
 	// After trimming, a result takes at most trimmedResultBytes, plus trimmedItemBytes for each operation of a batch.
 	// Its key and its place in the queue of results take resultRowBytes.
 	trimmedResultBytes = 2 << 10
@@ -35,24 +33,27 @@ const (
 	maxCountedOwners = 10_000
 	// shareRetryAfter is long, because an owner's share grows only when results expire or the disk gets more space.
 	shareRetryAfter = 30 * time.Second
-	// measureInterval is how long the size of all results is reused. Reading it takes too long for each write.
+	// measureInterval is how long the sizes of the disk and of all results are reused. They are slow to read.
 	measureInterval = time.Second
 )
 
 // resultShares limits each owner's stored results by a dynamic threshold (Choudhury and Hahne): they may take as many
-// bytes as the disk has left above its mark. Stored results don't name their owner, so it counts those that this node
-// has proposed, and misses those of other leaders.
+// bytes as the disk has left above its mark, and in any case the part of the disk at which trimming begins. Stored
+// results don't name their owner, so it counts those that this node has proposed, and misses those of other leaders.
 type resultShares struct {
 	log     *slog.Logger
 	metrics *metrics
 	disk    func() admission.Disk
+	// diskBytes returns the size of the disk.
+	diskBytes func() uint64
 	// resultBytes and hasQuota are those of Parts.
 	resultBytes func() uint64
 	hasQuota    func(collection string) bool
 
-	// Only check uses allBytes and measured, on the goroutine that proposes.
-	allBytes uint64
-	measured time.Time
+	// Only check uses these three, on the goroutine that proposes.
+	allBytes   uint64
+	leastShare uint64
+	measured   time.Time
 
 	mu      sync.Mutex // guards the fields below
 	began   time.Time
@@ -65,7 +66,7 @@ type resultShares struct {
 // that collection. Without one, the owner may fill the disk with documents anyway.
 func (s *resultShares) check(owner fair.Owner, collection string) error {
 	counted := s.counted(owner)
-	if counted <= leastResultShare || s.resultBytes == nil || s.hasQuota == nil {
+	if counted == 0 || s.resultBytes == nil || s.hasQuota == nil {
 		return nil
 	}
 	disk := s.disk()
@@ -73,17 +74,17 @@ func (s *resultShares) check(owner fair.Owner, collection string) error {
 		return nil
 	}
 	room := disk.Left - disk.Mark
-	share := max(room, leastResultShare)
-	if counted <= share {
+	if counted <= room {
 		return nil
 	}
 	if time.Since(s.measured) >= measureInterval {
 		s.allBytes = s.resultBytes()
+		s.leastShare = s.diskBytes() / diskPerResults
 		s.measured = time.Now()
 	}
 	// The count ignores compression, so the size of all results may be the lower figure.
 	taken := min(counted, s.allBytes)
-	if taken <= share || !s.hasQuota(collection) {
+	if taken <= max(room, s.leastShare) || !s.hasQuota(collection) {
 		return nil
 	}
 	s.metrics.shareRefusals.Inc()
@@ -92,8 +93,8 @@ func (s *resultShares) check(owner fair.Owner, collection string) error {
 		Reason:     contract.DiskLow,
 		RetryAfter: shareRetryAfter,
 		Detail: fmt.Sprintf("the responses that are stored for retries of this owner's writes take about %d MiB, and "+
-			"the data disk has room for only %d MiB more: wait until they expire, which takes up to a day, or have "+
-			"the disk enlarged", taken>>20, room>>20),
+			"the data disk has room for only %d MiB more: try again later, delete data, or have the disk "+
+			"enlarged. They expire within a day", taken>>20, room>>20),
 	}
 }
 

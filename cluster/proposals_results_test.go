@@ -23,18 +23,20 @@ import (
 
 // sharesInputs holds the measurements that a test feeds to resultShares.
 type sharesInputs struct {
-	disk     admission.Disk
-	all      uint64
-	hasQuota bool
+	disk      admission.Disk
+	size, all uint64
+	hasQuota  bool
 }
 
 // newCrowdedShares returns shares in which the client's results take 20 MiB after trimming, on a disk with room for 10.
 func newCrowdedShares(client fair.Owner) (*resultShares, *sharesInputs) {
-	in := &sharesInputs{disk: admission.Disk{Mark: 64 << 20, Left: 74 << 20}, all: 1 << 30, hasQuota: true}
+	in := &sharesInputs{size: 150 << 20, all: 1 << 30, hasQuota: true}
+	in.disk = admission.Disk{Mark: 64 << 20, Left: 74 << 20}
 	s := &resultShares{
 		log:         slog.New(slog.DiscardHandler),
 		metrics:     &metrics{shareRefusals: prometheus.NewCounter(prometheus.CounterOpts{Name: "refusals"})},
 		disk:        func() admission.Disk { return in.disk },
+		diskBytes:   func() uint64 { return in.size },
 		resultBytes: func() uint64 { return in.all },
 		hasQuota:    func(string) bool { return in.hasQuota },
 	}
@@ -57,10 +59,7 @@ func TestWhoseResultsHaveReachedTheirShare(t *testing.T) {
 		{"as much room", "user/ana", func(in *sharesInputs) { in.disk.Left += 10 << 20 }, false},
 		{"no quota", "user/ana", func(in *sharesInputs) { in.hasQuota = false }, false},
 		{"compression", "user/ana", func(in *sharesInputs) { in.all = 10 << 20 }, false},
-		{"little of a little room", "user/ana", func(in *sharesInputs) {
-			in.disk.Left = in.disk.Mark
-			in.all = leastResultShare
-		}, false},
+		{"a tenth of the disk", "user/ana", func(in *sharesInputs) { in.size = 200 << 20 }, false},
 		{"a low disk, which is the gate's", "user/ana", func(in *sharesInputs) { in.disk.Low = true }, false},
 		{"an unchecked disk", "user/ana", func(in *sharesInputs) { in.disk = admission.Disk{} }, false},
 		{"an application's token", fair.Token("app"), func(*sharesInputs) {}, false},
@@ -155,7 +154,7 @@ func TestWhichWritesOfACrowdingOwnerAreRefused(t *testing.T) {
 		t.Error("the result of a forwarded write isn't counted")
 	}
 	shares.mu.Lock()
-	shares.bytesOf["user/ana"] = 2 * mark
+	shares.bytesOf["user/ana"] = plenty / 2
 	shares.mu.Unlock()
 	free.Store(2 * mark)
 	waitFor(t, "the leader sees the disk", func() bool { return leader.gate.Disk().Left == 2*mark })

@@ -45,6 +45,8 @@ type DB struct {
 	// position is that of the last commit.
 	position    atomic.Pointer[Position]
 	commitCount atomic.Uint64
+	// unpacedBytes is what has been committed since yieldToCompactions last looked at the disk.
+	unpacedBytes int
 	// settled is nil while a commit is being written.
 	settled atomic.Pointer[settledState]
 	// changed is for View.ChangedCollections.
@@ -270,6 +272,9 @@ func (db *DB) enter(verb string) error {
 // ErrClosed, ErrReadOnly and ErrPosition.
 func (db *DB) Commit(b *Batch, at Position) error {
 	b.yieldToIndex()
+	if b.db == db { // otherwise the batch doesn't pin the database
+		db.yieldToCompactions(b.Bytes())
+	}
 	db.commits.Lock()
 	defer db.commits.Unlock()
 	switch now := db.Position(); {

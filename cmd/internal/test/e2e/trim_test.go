@@ -65,13 +65,13 @@ func TestStoredResponsesAreTrimmedOnASmallDisk(t *testing.T) {
 	}
 }
 
-// Ana's responses are too small to be trimmed, and take about 30 MiB together. The disk then has room for 16 MiB.
+// Ana's responses are too small to be trimmed, and take more than a tenth of the disk. It then has room for 16 MiB.
 func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const limited, unlimited = "/v1/collections/limited", "/v1/collections/unlimited"
-	const writers, writesEach = 16, 1_800
-	disk := proctest.NewMemoryDisk(t, 400<<20)
+	const writers, writesEach = 16, 2_400
+	disk := proctest.NewMemoryDisk(t, 256<<20)
 	n := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
 		n.Dir = filepath.Join(disk.Dir, n.ID)
 		return []string{"--disk-low-bytes", fmt.Sprint(lowMark)}
@@ -107,7 +107,7 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 				err := put(limited, "ana", fmt.Sprint("a", writer))
 				if err == nil {
 					stored++
-				} else if time.Now().After(deadline) { // on a busy machine, the storage may stall for a while
+				} else if time.Now().After(deadline) { // a stall or a compaction may have her refused for a while
 					t.Errorf("on a roomy disk: %v", err)
 					return
 				}
