@@ -128,7 +128,6 @@ func (g *Group) newProposals() *proposals {
 		reservation:  fair.NewSemaphore(fair.Limits{Capacity: 1}),
 		shares: &resultShares{
 			log: g.log, metrics: g.metrics, disk: g.gate.Disk,
-			diskBytes:   func() uint64 { return diskBytes(g.host.o.Admission) },
 			resultBytes: g.parts.ResultBytes, hasQuota: g.parts.HasQuota,
 		},
 	}

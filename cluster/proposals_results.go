@@ -33,27 +33,27 @@ const (
 	maxCountedOwners = 10_000
 	// shareRetryAfter is long, because an owner's share grows only when results expire or the disk gets more space.
 	shareRetryAfter = 30 * time.Second
-	// measureInterval is how long the sizes of the disk and of all results are reused. They are slow to read.
+	// An owner's results may take the mark divided by markPerShare in any case. The room on a small disk swings by
+	// about that much between compactions, which should refuse no ordinary owner.
+	markPerShare = 2
+	// measureInterval is how long the size of all results is reused. Reading it takes too long for each write.
 	measureInterval = time.Second
 )
 
 // resultShares limits each owner's stored results by a dynamic threshold (Choudhury and Hahne): they may take as many
-// bytes as the disk has left above its mark, and in any case the part of the disk at which trimming begins. Stored
-// results don't name their owner, so it counts those that this node has proposed, and misses those of other leaders.
+// bytes as the disk has left above its mark. Stored results don't name their owner, so it counts those that this node
+// has proposed, and misses those of other leaders.
 type resultShares struct {
 	log     *slog.Logger
 	metrics *metrics
 	disk    func() admission.Disk
-	// diskBytes returns the size of the disk.
-	diskBytes func() uint64
 	// resultBytes and hasQuota are those of Parts.
 	resultBytes func() uint64
 	hasQuota    func(collection string) bool
 
-	// Only check uses these three, on the goroutine that proposes.
-	allBytes   uint64
-	leastShare uint64
-	measured   time.Time
+	// Only check uses these two, on the goroutine that proposes.
+	allBytes uint64
+	measured time.Time
 
 	mu      sync.Mutex // guards the fields below
 	began   time.Time
@@ -74,17 +74,17 @@ func (s *resultShares) check(owner fair.Owner, collection string) error {
 		return nil
 	}
 	room := disk.Left - disk.Mark
-	if counted <= room {
+	share := max(room, disk.Mark/markPerShare)
+	if counted <= share {
 		return nil
 	}
 	if time.Since(s.measured) >= measureInterval {
 		s.allBytes = s.resultBytes()
-		s.leastShare = s.diskBytes() / diskPerResults
 		s.measured = time.Now()
 	}
 	// The count ignores compression, so the size of all results may be the lower figure.
 	taken := min(counted, s.allBytes)
-	if taken <= max(room, s.leastShare) || !s.hasQuota(collection) {
+	if taken <= share || !s.hasQuota(collection) {
 		return nil
 	}
 	s.metrics.shareRefusals.Inc()
@@ -119,7 +119,7 @@ func (s *resultShares) logRefusal(owner fair.Owner, collection string, bytes uin
 // count adds the result of a command that has an idempotency key.
 func (s *resultShares) count(owner fair.Owner, r *command.Result) {
 	if r.GetReplayed() || !r.GetOutcome().Kept() || r.GetOutcome() == command.Outcome_KEY_REUSED {
-		return // nothing was stored
+		return // nothing was stored, or only a redirect, which is small
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

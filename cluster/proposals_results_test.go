@@ -23,20 +23,19 @@ import (
 
 // sharesInputs holds the measurements that a test feeds to resultShares.
 type sharesInputs struct {
-	disk      admission.Disk
-	size, all uint64
-	hasQuota  bool
+	disk     admission.Disk
+	all      uint64
+	hasQuota bool
 }
 
 // newCrowdedShares returns shares in which the client's results take 20 MiB after trimming, on a disk with room for 10.
 func newCrowdedShares(client fair.Owner) (*resultShares, *sharesInputs) {
-	in := &sharesInputs{size: 150 << 20, all: 1 << 30, hasQuota: true}
-	in.disk = admission.Disk{Mark: 64 << 20, Left: 74 << 20}
+	in := &sharesInputs{all: 1 << 30, hasQuota: true}
+	in.disk = admission.Disk{Mark: 32 << 20, Left: 42 << 20}
 	s := &resultShares{
 		log:         slog.New(slog.DiscardHandler),
 		metrics:     &metrics{shareRefusals: prometheus.NewCounter(prometheus.CounterOpts{Name: "refusals"})},
 		disk:        func() admission.Disk { return in.disk },
-		diskBytes:   func() uint64 { return in.size },
 		resultBytes: func() uint64 { return in.all },
 		hasQuota:    func(string) bool { return in.hasQuota },
 	}
@@ -59,7 +58,7 @@ func TestWhoseResultsHaveReachedTheirShare(t *testing.T) {
 		{"as much room", "user/ana", func(in *sharesInputs) { in.disk.Left += 10 << 20 }, false},
 		{"no quota", "user/ana", func(in *sharesInputs) { in.hasQuota = false }, false},
 		{"compression", "user/ana", func(in *sharesInputs) { in.all = 10 << 20 }, false},
-		{"a tenth of the disk", "user/ana", func(in *sharesInputs) { in.size = 200 << 20 }, false},
+		{"half the mark", "user/ana", func(in *sharesInputs) { in.disk.Mark = 40 << 20 }, false},
 		{"a low disk, which is the gate's", "user/ana", func(in *sharesInputs) { in.disk.Low = true }, false},
 		{"an unchecked disk", "user/ana", func(in *sharesInputs) { in.disk = admission.Disk{} }, false},
 		{"an application's token", fair.Token("app"), func(*sharesInputs) {}, false},

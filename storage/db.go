@@ -45,8 +45,7 @@ type DB struct {
 	// position is that of the last commit.
 	position    atomic.Pointer[Position]
 	commitCount atomic.Uint64
-	// unpacedBytes is what has been committed since yieldToCompactions last looked at the disk.
-	unpacedBytes int
+	pacer       pacer
 	// settled is nil while a commit is being written.
 	settled atomic.Pointer[settledState]
 	// changed is for View.ChangedCollections.
@@ -273,7 +272,7 @@ func (db *DB) enter(verb string) error {
 func (db *DB) Commit(b *Batch, at Position) error {
 	b.yieldToIndex()
 	if b.db == db { // otherwise the batch doesn't pin the database
-		db.yieldToCompactions(b.Bytes())
+		db.yieldToCompactions(b)
 	}
 	db.commits.Lock()
 	defer db.commits.Unlock()

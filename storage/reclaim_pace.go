@@ -10,35 +10,51 @@ import (
 // gate refuses committed entries, and RocksDB stalls only at a level 0 that may not fit on the disk.
 
 const (
-	// A pause may follow each paceBytes, and takes at most pacePause. That leaves 16 MiB a second, so that a node whose
-	// compactions free nothing still applies deletions, takes snapshots and stops.
+	// A pause may follow each paceBytes, and takes at most pacePause. That leaves at least 16 MiB a second, so that a
+	// node whose compactions free nothing still takes snapshots and stops.
 	paceBytes = 4 * mib
 	pacePause = 250 * time.Millisecond
 	// With paceMarks times the mark free, commits never pause. RocksDB's estimate of its pending work may be far more
 	// than the room that a single compaction needs.
 	paceMarks = 4
+	// paceLogInterval is the shortest time between two log lines about pauses.
+	paceLogInterval = time.Hour
 )
 
-// yieldToCompactions counts the bytes of a commit, and pauses while compactions are about to outgrow their room. This
-// is backpressure, like RocksDB's write stalls. The caller must not hold DB.commits.
-func (db *DB) yieldToCompactions(bytes int) {
-	db.unpacedBytes += bytes
-	if db.unpacedBytes < paceBytes {
-		return
-	}
-	db.unpacedBytes = 0
-	db.awaitRest(context.Background(), pacePause, func() bool { return !db.isOutrunningCompactions() })
+// pacer is the state of yieldToCompactions. Only the goroutine that commits uses it.
+type pacer struct {
+	bytes  int // committed since the last look at the disk
+	logged time.Time
 }
 
-// isOutrunningCompactions reports whether the pending compactions need more than half of their room.
-func (db *DB) isOutrunningCompactions() bool {
-	left := db.leftBytes()
-	if left >= paceMarks*db.opts.DiskLowBytes || db.opts.DiskLowBytes == 0 {
-		return false
+// yieldToCompactions pauses while compactions are about to outgrow their room. This is backpressure, like RocksDB's
+// write stalls. It counts only values, so that deletions aren't slowed down. The caller must not hold DB.commits.
+func (db *DB) yieldToCompactions(b *Batch) {
+	p := &db.pacer
+	p.bytes += len(b.values)
+	if p.bytes < paceBytes {
+		return
 	}
-	var pending uint64
+	p.bytes = 0
+	db.awaitRest(context.Background(), pacePause, func() bool {
+		outrun := areOutrun(db.pendingCompactionBytes(), db.leftBytes(), db.opts.DiskLowBytes)
+		if outrun && time.Since(p.logged) >= paceLogInterval {
+			p.logged = time.Now()
+			db.log.Warn("writes are slowed down, because compactions have little room: free space on the data disk",
+				"component", "storage")
+		}
+		return !outrun
+	})
+}
+
+// areOutrun reports whether the pending compactions need more than half of their room, which ends at half the mark.
+func areOutrun(pending, left, mark int64) bool {
+	return mark > 0 && left < paceMarks*mark && 2*pending > max(left-mark/2, 0)
+}
+
+func (db *DB) pendingCompactionBytes() (sum int64) {
 	for cf := range familyCount {
-		pending += db.familyProperty(cf, "estimate-pending-compaction-bytes")
+		sum += int64(db.familyProperty(cf, "estimate-pending-compaction-bytes"))
 	}
-	return 2*int64(pending) > left-db.emergencyFloor()
+	return sum
 }

@@ -65,13 +65,13 @@ func TestStoredResponsesAreTrimmedOnASmallDisk(t *testing.T) {
 	}
 }
 
-// Ana's responses are too small to be trimmed, and take more than a tenth of the disk. It then has room for 16 MiB.
+// Ana's responses are too small to be trimmed, and take about 30 MiB together. The disk then has room for 16 MiB.
 func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const limited, unlimited = "/v1/collections/limited", "/v1/collections/unlimited"
-	const writers, writesEach = 16, 2_400
-	disk := proctest.NewMemoryDisk(t, 256<<20)
+	const writers, writesEach = 16, 1_800
+	disk := proctest.NewMemoryDisk(t, 400<<20)
 	n := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
 		n.Dir = filepath.Join(disk.Dir, n.ID)
 		return []string{"--disk-low-bytes", fmt.Sprint(lowMark)}
@@ -91,13 +91,20 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 		path := fmt.Sprintf("%s/docs/%s?owner_type=user&owner_id=%s", collection, id, owner)
 		return send(http.MethodPut, path, rand.Text(), map[string]any{"metadata": map[string][]byte{"noise": noise}})
 	}
-	// To forget this fact also patches the note that it has replaced.
+	// To forget one of these facts also patches the note that it has replaced.
 	ana := wire.Owner{Type: "user", ID: "ana"}
-	fact := map[string]any{"owner": ana, "id": "fact", "text": "A fact.", "replaces": []string{"note"}}
-	note := map[string]any{"owner": ana, "content": "A note."}
-	n.Must(http.StatusCreated, http.MethodPut, limited+"/docs/note", note, nil)
-	if err := post("remember", "first", fact); err != nil {
-		t.Fatal(err)
+	remember := func(id string) error {
+		return post("remember", id, map[string]any{"owner": ana, "id": id, "text": id, "replaces": []string{id + "-note"}})
+	}
+	var facts []string
+	for i := range 50 {
+		id := fmt.Sprint("fact", i)
+		note := map[string]any{"owner": ana, "content": "A note."}
+		n.Must(http.StatusCreated, http.MethodPut, limited+"/docs/"+id+"-note", note, nil)
+		if err := remember(id); err != nil {
+			t.Fatal(err)
+		}
+		facts = append(facts, id)
 	}
 	var flood sync.WaitGroup
 	deadline := time.Now().Add(3 * time.Minute)
@@ -127,8 +134,12 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 			disk.Release() // the node has grown since, and its disk is low for everybody
 			return err
 		}
-		retried := post("remember", "first", fact)
-		forgotten := post("forget", rand.Text(), map[string]any{"owner": ana, "ids": []string{"fact"}})
+		if len(facts) == 0 {
+			t.Fatal("no fact is left for another try")
+		}
+		retried := remember(facts[0])
+		forgotten := post("forget", rand.Text(), map[string]any{"owner": ana, "ids": facts[:1]})
+		facts = facts[1:]
 		if err := errors.Join(retried, forgotten, put(limited, "ben", "b"), put(unlimited, "ana", "a0")); err != nil {
 			return err
 		}
