@@ -28,7 +28,7 @@ type pacer struct {
 }
 
 // yieldToCompactions pauses while compactions are about to outgrow their room. This is backpressure, like RocksDB's
-// write stalls. It counts only values, so that deletions aren't slowed down. The caller must not hold DB.commits.
+// write stalls. It counts only values, because tombstones free space. The caller must not hold DB.commits.
 func (db *DB) yieldToCompactions(b *Batch) {
 	p := &db.pacer
 	p.bytes += len(b.values)
