@@ -29,16 +29,23 @@ import { lost, state } from "./nodes.js";
 /** Milliseconds that a message stays. */
 const messageTime = 6000;
 
+/** Milliseconds that a drawing waits for a frame. A hidden tab gets no frames, and a headless browser may get few. */
+const frameWait = 250;
+
 let planned = false;
 
 /** Draws everything anew, soon. */
 function redraw() {
   if (planned) return;
   planned = true;
-  requestAnimationFrame(() => {
+  const request = requestAnimationFrame(drawNow);
+  const timer = setTimeout(drawNow, frameWait);
+  function drawNow() {
+    cancelAnimationFrame(request);
+    clearTimeout(timer);
     planned = false;
     draw(document.body, frame());
-  });
+  }
 }
 
 let message = "";
