@@ -80,8 +80,8 @@ type txn struct {
 	origin contract.Write
 }
 
-// participantOrigin returns what the participants of a transaction learn of its client: enough to admit the parts as the
-// client's write would be. It has no token and no operations, because the Commit is checked and charged.
+// participantOrigin returns what the participants of a transaction learn of its client: enough to admit the parts as
+// the client's write would be. It has no token and no operations, because the Commit is checked and charged.
 func participantOrigin(w contract.Write) contract.Write {
 	return contract.Write{
 		Collection: w.Collection, Line: w.Line, Divisible: w.Divisible, Owner: w.Owner, Forgets: w.Forgets,

@@ -75,7 +75,8 @@ func (m *memories) willReturn(ctx context.Context, c caller, facts []wire.Fact, 
 		out.note("if one of them will never be true again, call forget with its id, which keeps the temporary memory")
 	}
 	if maySayMore {
-		out.note("forget deletes a whole text, so remember the parts that are still true; read it first if it is partial")
+		out.note("forget deletes a whole text, so remember the parts that are still true; " +
+			"read it first if it is partial")
 	}
 	if incomplete {
 		out.note("not all memories that return when a temporary one expires could be listed; " +

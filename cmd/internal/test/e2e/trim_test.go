@@ -94,7 +94,8 @@ func TestOneOwnersStoredResponsesDoNotFillTheDisk(t *testing.T) {
 	// To forget one of these facts also patches the note that it has replaced.
 	ana := wire.Owner{Type: "user", ID: "ana"}
 	remember := func(id string) error {
-		return post("remember", id, map[string]any{"owner": ana, "id": id, "text": id, "replaces": []string{id + "-note"}})
+		fact := map[string]any{"owner": ana, "id": id, "text": id, "replaces": []string{id + "-note"}}
+		return post("remember", id, fact)
 	}
 	var facts []string
 	for i := range 50 {
