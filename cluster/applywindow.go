@@ -42,7 +42,8 @@ var emptyEntryBytes = raftlog.EntrySize(new(raft.Log))
 //   - A leader's Raft computes the commit index itself, so its reads of the log wait instead (awaitRoom). A leader
 //     sends its heartbeats from other goroutines.
 type applyWindow struct {
-	replica *replica
+	replica  *replica
+	throttle *applyThrottle
 	// start is the last entry that has left Raft's queue. After a restart it is below the applied index, because Raft
 	// delivers everything since its snapshot again.
 	start atomic.Uint64
@@ -77,7 +78,7 @@ func sizesOf(entries []*raft.Log) []entrySize {
 // limit returns the commit index that Raft may be told: commit, or the last index in the window if that is lower.
 // incoming describes the entries that Raft is about to append to the log.
 func (w *applyWindow) limit(commit uint64, incoming []entrySize) uint64 {
-	var entries, bytes uint64
+	var entries, bytes, allowed uint64
 	for index, size := range w.unapplied(incoming) {
 		if index > commit {
 			break
@@ -85,10 +86,13 @@ func (w *applyWindow) limit(commit uint64, incoming []entrySize) uint64 {
 		if size == emptyEntryBytes {
 			continue
 		}
+		if entries == 0 { // not earlier, so that an idle node doesn't look at its disk for each request
+			allowed = w.throttle.entries()
+		}
 		entries++
 		bytes += size
 		switch {
-		case bytes > applyWindowBytes:
+		case bytes > applyWindowBytes || entries > allowed:
 			return index - 1
 		case entries == applyWindowEntries:
 			// The window moves by whole batches, which are cheaper to apply than single entries.

@@ -112,18 +112,24 @@ type progressResponse struct {
 	roundTrip time.Duration
 	// keepsUp is the result of replica.keepsUp for the node. The caller sets it.
 	keepsUp bool
+	// heavyBacklog is the result of replica.isHeavy for the entries that the node has yet to apply. The caller sets it.
+	heavyBacklog bool
 }
 
 // canLead reports whether the node could take writes at once if it led.
 func (p progressResponse) canLead() bool {
-	return p.keepsUp && !p.DiskLow && !p.DiskFull && !p.Diverged
+	return p.keepsUp && !p.heavyBacklog && !p.DiskLow && !p.DiskFull && !p.Diverged
 }
 
-// leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins. Next, a
-// node that keeps up wins if its round trip and sync together are much faster. Otherwise the higher applied index wins.
+// leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins, and
+// then one without a heavy backlog. Next, a node that keeps up wins if its round trip and sync together are much
+// faster. Otherwise the higher applied index wins.
 func (p progressResponse) leadsBetter(other progressResponse) bool {
 	if p.DiskLow != other.DiskLow {
 		return other.DiskLow
+	}
+	if p.heavyBacklog != other.heavyBacklog {
+		return other.heavyBacklog
 	}
 	latency := p.roundTrip + p.Syncs.typical()
 	otherLatency := other.roundTrip + other.Syncs.typical()

@@ -185,6 +185,9 @@ type Parts struct {
 	// its owners. Unless both and Costs are set, an owner's stored results have no limit.
 	ResultBytes func() uint64
 	HasQuota    func(collection string) bool
+	// StoredBytes returns a counter of the bytes that the state machine has stored. If it is nil, a follower applies
+	// entries as fast as it can, however little disk space it has.
+	StoredBytes func() uint64
 	// Costs bound the memory and the work of each entry that this node proposes.
 	Costs *EntryCosts
 	// Watched reports whether consumers of the change feed wait for the next entries to be applied.

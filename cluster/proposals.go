@@ -60,6 +60,8 @@ type proposal struct {
 	// keyed says that a client's command has an idempotency key, so that its result counts for proposals.shares.
 	// needsShare says that it is no deletion either, so that it is refused if its client's share is used up.
 	keyed, needsShare bool
+	// needsSpace says that the gate refuses such a command on a low disk.
+	needsSpace bool
 	// reserved says that the proposal holds proposals.reservation.
 	reserved bool
 
@@ -198,7 +200,8 @@ func (p *proposals) prepareFor(o fair.Owner, w contract.Write, c *command.Comman
 	pr.size = int64(len(encoded))
 	pr.divisible = w.Divisible
 	pr.keyed = c.GetIdempotency() != nil
-	pr.needsShare = pr.keyed && !allowedWhenLow(c) && !w.Forgets
+	pr.needsSpace = !allowedWhenLow(c)
+	pr.needsShare = pr.keyed && pr.needsSpace && !w.Forgets
 	if isSmall(w, pr.size) {
 		pr.onAllowance, err = p.gate.AcquireSmall(o, pr.client, pr.collection, pr.size, allowedWhenLow(c))
 	} else {

@@ -145,6 +145,12 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 			return refusal(err)
 		}
 	}
+	// The gate has admitted the command by its size, and would admit hundreds like it just above the mark.
+	if pr.needsSpace && !cost.Mandatory && cost.Stored > usualAmplification*pr.size+maxSmallBytes {
+		if err := p.gate.CheckDisk(); err != nil {
+			return refusal(err)
+		}
+	}
 	pr.storedBytes = cost.Stored
 	together := command.Cost{Memory: entry.Memory + cost.Memory, Work: entry.Work + cost.Work}
 	reserves := limit > 0 && cost.Memory > command.StepMemory && !pr.reserved
@@ -247,6 +253,7 @@ func (p *proposals) reserveAndEnqueue(ctx context.Context, first *proposal) (*pr
 	pr.collection = first.collection
 	pr.keyed = first.keyed
 	pr.needsShare = first.needsShare
+	pr.needsSpace = first.needsSpace
 	pr.reserved = true
 	return pr, p.enqueue(pr)
 }

@@ -272,6 +272,8 @@ func (s *guardedState) ApplyBatch(entries []*raft.Log) []any {
 	}
 	s.delivered.Store(last)
 	s.log.AwaitSync(last)
+	applied := s.window.throttle.measure(entries)
+	defer applied()
 	return s.StateMachine.ApplyBatch(entries)
 }
 

@@ -175,6 +175,9 @@ func (g *Group) startRaft() error {
 		gate:    g.gate, entries: g.entries, snapshots: g.parts.Snapshots,
 	}
 	window := newApplyWindow(g.replica)
+	if g.parts.StoredBytes != nil {
+		window.throttle = &applyThrottle{log: g.log, gate: g.gate, storedBytes: g.parts.StoredBytes}
+	}
 	inbox := newInbox(transport, filter.admit, window)
 	inbox.askCommit = g.askCommitIfWatched
 	inbox.installBegins = g.reads.installBegins

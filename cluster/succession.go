@@ -171,7 +171,7 @@ func (s *succession) ownCandidacy(term uint64) *candidacy {
 		own.Handicap = handicapFenced
 	case !s.gate.MayLead():
 		own.Handicap = handicapDiskLow
-	case s.replica.entries.BytesSince(applied) > promoteGap:
+	case s.replica.entries.BytesSince(applied) > promoteGap || s.replica.isHeavy(applied, last):
 		own.Handicap = handicapBacklog
 	}
 	return own

@@ -45,6 +45,7 @@ type DB struct {
 	// position is that of the last commit.
 	position    atomic.Pointer[Position]
 	commitCount atomic.Uint64
+	storedBytes atomic.Uint64 // see Store.StoredBytes
 	pacer       pacer
 	// settled is nil while a commit is being written.
 	settled atomic.Pointer[settledState]
@@ -288,6 +289,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 	case at.Index < now.Index:
 		return fmt.Errorf("storage: commit %s after %s: %w", at, now, ErrPosition)
 	}
+	db.storedBytes.Add(uint64(len(b.values)))
 	had := db.hash.Load()
 	b.writeRows(at.Index)
 	b.writeSums(had)

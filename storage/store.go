@@ -320,6 +320,17 @@ func (st *Store) Unflushed() uint64 {
 	return db.Unflushed()
 }
 
+// StoredBytes returns the bytes of the values that have been committed to the live database since it was opened. It is
+// 0 once the store is closed.
+func (st *Store) StoredBytes() uint64 {
+	db, release := st.DB()
+	defer release()
+	if db == nil {
+		return 0
+	}
+	return db.storedBytes.Load()
+}
+
 // NewScratch makes an empty directory on the store's file system for the files of a
 // database, which Install takes over. The next open removes one that was not installed.
 func (st *Store) NewScratch() (string, error) {

@@ -203,6 +203,17 @@ func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
 	return g.refuse(g.objection(g.owners[o], size, deletes, gap, 1))
 }
 
+// CheckDisk returns *contract.OverloadError if writes other than deletions are refused for lack of disk space. It is
+// for a write that has been admitted, and has waited since.
+func (g *Gate) CheckDisk() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if share, detail := g.refuses(contract.DiskLow, load{}, 0, false, 0); share > 0 {
+		return g.refuse(contract.DiskLow, detail)
+	}
+	return nil
+}
+
 // objection returns the first reason to refuse a write of an owner who has own in flight, or "". A reason that refuses
 // only a share of the writes refuses this one if random, a number in [0, 1], is below that share.
 func (g *Gate) objection(

@@ -102,6 +102,7 @@ func (s *server) groupParts(log raftlog.Store) cluster.Parts {
 		Expired:        s.fsm.Expired,
 		ResultsToTrim:  s.fsm.ResultsToTrim,
 		ResultBytes:    s.fsm.ResultBytes,
+		StoredBytes:    s.store.StoredBytes,
 		HasQuota:       s.hasQuota,
 		Watched:        s.fsm.Notifier().Watched,
 

@@ -71,12 +71,7 @@ func TestTheWaysOutOfFullDisks(t *testing.T) {
 			}
 			t.Logf("%d documents filled the disks; a third of them was written again %v after the deletion; "+
 				"the least free space was %d MiB", written, time.Since(deleted).Round(time.Second), leastFree()>>20)
-			awaitWayOut(t, "all nodes have the same data", func() error {
-				if code, out := snipctl(t, c.Nodes, "check", "consistency", "--deep"); code != 0 {
-					return fmt.Errorf("the deep check: %s", out)
-				}
-				return nil
-			})
+			awaitEqualData(t, c)
 			if leastFree() == 0 {
 				t.Error("a disk had no space left")
 			}
@@ -89,6 +84,16 @@ func awaitWayOut(t *testing.T, what string, check func() error) {
 	if err := proctest.Until(wayOutTimeout, check); err != nil {
 		t.Fatalf("%s: not after %v: %v", what, wayOutTimeout, err)
 	}
+}
+
+func awaitEqualData(t *testing.T, c *proctest.Cluster) {
+	t.Helper()
+	awaitWayOut(t, "all nodes have the same data", func() error {
+		if code, out := snipctl(t, c.Nodes, "check", "consistency", "--deep"); code != 0 {
+			return fmt.Errorf("the deep check: %s", out)
+		}
+		return nil
+	})
 }
 
 func startOnOwnDisks(t *testing.T, sizes []string) (c *proctest.Cluster, disks []*proctest.Disk) {

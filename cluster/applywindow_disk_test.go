@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/snipdb/snipdb/cluster/admission"
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/fsm/command"
+)
+
+// throttledDisk is a disk with a mark of 100 MiB, and the state machine that stores its rows there.
+type throttledDisk struct {
+	*applyThrottle
+	left, stored uint64
+}
+
+func newThrottledDisk(leftMiB uint64) *throttledDisk {
+	d := &throttledDisk{left: leftMiB << 20}
+	d.applyThrottle = &applyThrottle{
+		log:         slog.New(slog.DiscardHandler),
+		gate:        d,
+		storedBytes: func() uint64 { return d.stored },
+	}
+	return d
+}
+
+func (d *throttledDisk) Disk() admission.Disk { return admission.Disk{Left: d.left, Mark: 100 << 20} }
+
+func (d *throttledDisk) Spare() int64 { return int64(d.left) - 120<<20 }
+
+func (d *throttledDisk) apply(entryKiB, storedKiB uint64) {
+	applied := d.measure([]*raft.Log{{Data: make([]byte, entryKiB<<10)}})
+	d.stored += storedKiB << 10
+	applied()
+}
+
+func TestTheWindowIsNarrowOnASmallDisk(t *testing.T) {
+	for leftMiB, want := range map[uint64]uint64{0: 2, 100: 2, 420: 10, 100_000: 128} {
+		w := windowOver(t, [2]int{500, 10})
+		w.throttle = newThrottledDisk(leftMiB).applyThrottle
+		if got := w.limit(500, nil); got != want {
+			t.Errorf("with %d MiB left, the commit index is %d, want %d", leftMiB, got, want)
+		}
+	}
+}
+
+func TestHowLongEntriesAreDelayed(t *testing.T) {
+	for _, c := range []struct {
+		name                                  string
+		leftMiB, entries, entryKiB, storedKiB uint64
+		want                                  time.Duration
+	}{
+		{"a disk with spare room", 121, 1, 0, 2048, 0},
+		{"a low disk", 119, 1, 0, 2048, time.Second},
+		{"delays add up", 50, 3, 0, 2048, 3 * time.Second},
+		{"small amounts add up", 50, 32, 0, 64, time.Second},
+		{"an entry that stores what it carries", 50, 10, 1024, 2048, 0},
+		{"a huge amount", 50, 2, 0, 1 << 30, longestDelay},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newThrottledDisk(c.leftMiB)
+			for range c.entries {
+				d.apply(c.entryKiB, c.storedKiB)
+			}
+			began := time.Now()
+			for d.entries() == 0 {
+				contract.Pause(t.Context(), 10*time.Millisecond)
+			}
+			if got := time.Since(began); got != c.want {
+				t.Errorf("%s: the window is closed for %v, want %v", c.name, got, c.want)
+			}
+		})
+	}
+}
+
+// amplifyingCluster returns a cluster in which each entry stores 64 MiB, on disks with a mark of 1 GiB.
+func amplifyingCluster(t *testing.T) (*testCluster, *disks) {
+	const storedBytes = 64 << 20
+	d := &disks{free: map[string]*atomic.Uint64{"n1": {}, "n2": {}, "n3": {}}}
+	d.set(plenty, "n1", "n2", "n3")
+	c := newTestCluster(t)
+	c.opts = func(id string, o *nodeOptions) {
+		o.useDefaultTimers()
+		o.Admission.DiskLowBytes = 1 << 30
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return d.free[id].Load(), 1 << 40, nil }
+	}
+	c.parts = func(_ string, p *Parts) {
+		p.StoredBytes = func() uint64 {
+			applied, _ := p.StateMachine.Applied()
+			return applied * storedBytes
+		}
+		p.Costs = &EntryCosts{Estimate: func(_ context.Context, cmd *command.Command, _ int64) (command.Cost, error) {
+			if cmd.GetMutation().GetPutDocument().GetTitle() == "light" {
+				return command.Cost{Stored: 1 << 10}, nil
+			}
+			return command.Cost{Stored: storedBytes, Mandatory: cmd.GetIdempotency() != nil}, nil
+		}}
+	}
+	return c, d
+}
+
+func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
+	c, d := amplifyingCluster(t)
+	c.three()
+	leader := c.leader()
+	follower := c.follower()
+	d.set(lowish, follower.id)
+	waitFor(t, "the disk is low", func() bool { return follower.gate.Disk().Low })
+	for i := range 100 { // they take the follower five minutes
+		c.write("filler", fmt.Sprint(i))
+	}
+	last := c.write("d", "last").GetIndex()
+	waitFor(t, "the follower has the log", func() bool { return follower.replica.raft.Load().LastIndex() >= last })
+	_, err := follower.Snapshot(t.Context())
+	must(t, err)
+
+	var behind progressResponse
+	waitFor(t, "the follower answers", func() (answers bool) {
+		behind, answers = leader.roster.progress(t.Context(), leader.replica.otherVoters())[raft.ServerID(follower.id)]
+		return answers
+	})
+	behind.DiskLow = false // as for a moment after each compaction
+	slowButCurrent := progressResponse{Applied: last, keepsUp: true, roundTrip: time.Hour}
+	if behind.Applied >= last || behind.canLead() || behind.leadsBetter(slowButCurrent) {
+		t.Errorf("the follower isn't behind entry %d, or could lead: %+v", last, behind)
+	}
+	d.set(plenty, follower.id)
+	follower.waitTitle(t, "last")
+}
+
+func TestQueuedWritesThatStoreMuchAreRefusedOnceTheDiskIsLow(t *testing.T) {
+	c, d := amplifyingCluster(t)
+	n := c.start("n1", 0)
+	c.allReady()
+	release := n.holdClientWrites(t)
+	defer release()
+	retry := put("d", "retry")
+	retry.Idempotency = &command.Idempotency{Key: "k"}
+	deletion := put("d", "")
+	deletion.GetMutation().Op = &command.Mutation_DeleteDocument{DeleteDocument: &command.DeleteDocument{Id: "d"}}
+	writes := []struct {
+		name    string
+		command *command.Command
+		want    contract.OverloadReason
+	}{
+		{"the write that holds up the others", put("d", "light"), ""},
+		{"a write that stores much", put("a", "heavy"), contract.DiskLow},
+		{"a write that stores little", put("b", "light"), ""},
+		{"a retry", retry, ""},
+		{"a deletion", deletion, ""},
+	}
+	before := n.replica.raft.Load().LastIndex()
+	done := make(chan struct{}, len(writes))
+	for i, w := range writes {
+		go func() {
+			defer func() { done <- struct{}{} }()
+			if _, err := n.Propose(t.Context(), w.command); reasonOf(err) != w.want || (err == nil) != (w.want == "") {
+				t.Errorf("%s: %v", w.name, err)
+			}
+		}()
+		waitFor(t, w.name+" is admitted", func() bool {
+			commands, _ := n.gate.InFlight()
+			return commands == i+1 && n.replica.raft.Load().LastIndex() > before
+		})
+	}
+	d.set(lowish, n.id)
+	waitFor(t, "the disk is low", func() bool { return n.gate.Disk().Low })
+	release()
+	for range writes {
+		<-done
+	}
+}

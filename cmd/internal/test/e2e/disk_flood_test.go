@@ -1,0 +1,88 @@
+package e2e
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/http"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Each short append stores two megabytes, and the flood as a whole several times the size of a disk. One follower
+// misses a part of the flood, and catches up during the rest.
+//
+//test:disk
+func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
+	const chats, writers, appends = 20, 64, 1500
+	var disks []*proctest.Disk
+	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(100 << 20)} // the default for these disks
+	c := proctest.Start(t, proctest.Options{Nodes: 3, Args: args, NodeArgs: func(n *proctest.Node) []string {
+		disk := proctest.NewMemoryDisk(t, 400<<20)
+		disks = append(disks, disk)
+		n.Dir = filepath.Join(disk.Dir, n.ID)
+		return nil
+	}})
+	leastFree := watchFreeSpace(t, disks)
+	entrance := c.Leader()
+	chat := func(i int) string { return fmt.Sprint(docs, "/chat", i%chats) }
+	for i := range chats {
+		picture := make([]byte, 750_000)
+		_, _ = rand.Read(picture) // it never fails
+		body := map[string]any{"metadata": map[string][]byte{"picture": picture}}
+		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), body, nil)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), wayOutTimeout)
+	var flood sync.WaitGroup
+	defer flood.Wait()
+	defer cancel()
+	var done atomic.Int64
+	for writer := range writers {
+		flood.Go(func() {
+			for done.Load() < appends && ctx.Err() == nil {
+				a, err := entrance.Do(ctx, http.MethodPost, chat(writer)+"/snippets", map[string]any{"content": "A turn."},
+					wire.HeaderIdempotencyKey, rand.Text())
+				if err == nil && a.Status == http.StatusOK {
+					done.Add(1)
+				} else {
+					contract.Pause(ctx, 300*time.Millisecond)
+				}
+			}
+		})
+	}
+	awaitAppends := func(count int64) {
+		t.Helper()
+		awaitWayOut(t, fmt.Sprint(count, " appends"), func() error {
+			if leastFree() == 0 {
+				t.Fatal("a disk had no space left")
+			}
+			if done.Load() < count {
+				return errNotYet
+			}
+			return nil
+		})
+	}
+	absent := c.Nodes[0]
+	if absent == entrance {
+		absent = c.Nodes[1]
+	}
+	awaitAppends(appends / 5)
+	absent.Kill()
+	awaitAppends(appends / 2)
+	absent.Start()
+	awaitAppends(appends)
+	flood.Wait()
+	awaitEqualData(t, c)
+	t.Logf("the least free space was %d MiB", leastFree()>>20)
+	if leastFree() == 0 {
+		t.Error("a disk had no space left")
+	}
+}
