@@ -542,6 +542,14 @@ assert.match(report, /project\/drafts\s+It is named in .gitignore/);
 assert.doesNotMatch(report, /ended early/);
 assert.equal((await api("GET", "tickets")).documents, 1002);
 
+// A tab that gets no animation frames, like a hidden one, is drawn all the same.
+const hidden = await open(browser, url);
+await hidden.addInitScript(() => (globalThis.requestAnimationFrame = () => 0));
+await hidden.reload();
+await shown(hidden, "Collections");
+await see(hidden, "tickets");
+await hidden.close();
+
 // A token, which is in no address.
 const guarded = await open(browser, tokenURL);
 await see(guarded, "This cluster needs a token");
