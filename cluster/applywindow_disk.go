@@ -17,12 +17,15 @@ import (
 const (
 	// leastWindowEntries lets one entry wait in Raft's queue while another is applied.
 	leastWindowEntries = 2
-	// usualAmplification is how many times its size an entry may store without a delay: its data, and a stored result.
+	// usualAmplification is how many times its size an entry may store: its data, and a stored result. The bytes beyond
+	// that are called amplified.
 	usualAmplification = 2
-	// markDuration is how long a low disk may take to store another mark of amplified bytes. Compactions leave half of
+	// markDuration sets the rate of the token bucket: a mark of amplified bytes in that time. Compactions leave half of
 	// the mark free, and that half must outlast two rounds of reclaiming, which are ten seconds apart.
 	markDuration = 50 * time.Second
-	// longestDelay is one such round, so that a deletion behind the delayed entries gets its turn.
+	// burstDuration sets the size of the bucket to a tenth of the mark, so that clients don't notice a short burst.
+	burstDuration = markDuration / 10
+	// longestDelay bounds the wait for the next entry, however much the last one has stored.
 	longestDelay = 10 * time.Second
 	// chargeBytes is how many amplified bytes may be stored between two looks at the disk.
 	chargeBytes = 1 << 20
@@ -32,9 +35,9 @@ const (
 	throttleLogInterval = time.Hour
 )
 
-// applyThrottle narrows a follower's apply window on a small disk, and limits the rate of amplified bytes on a low one.
-// The state machine is idle during a delay, so the node can take the snapshot that frees its space, and can stop.
-// A nil applyThrottle limits nothing.
+// applyThrottle narrows a follower's apply window on a small disk. On a disk without spare room, it also limits the
+// amplified bytes with a token bucket. The state machine is idle during a delay, so the node can take the snapshot that
+// frees its space, and can stop. A nil applyThrottle limits nothing.
 type applyThrottle struct {
 	log  *slog.Logger
 	gate interface {
@@ -43,14 +46,15 @@ type applyThrottle struct {
 	}
 	// storedBytes is that of Parts.
 	storedBytes func() uint64
-	// closedUntil is the end of the last delay, or nil.
+	// closedUntil is when the bucket was or will be at zero. It is nil before the first charge.
 	closedUntil atomic.Pointer[time.Time]
 	// meanAmplified is the exponential moving average of an entry's amplified bytes.
 	meanAmplified atomic.Uint64
 
-	// Only the state machine's goroutine uses these two.
-	amplified uint64 // since the last look at the disk
-	logged    time.Time
+	// amplified counts the bytes since the last look at the disk. Only the state machine's goroutine uses it.
+	amplified uint64
+	// logged is the time of the last log line. Only the inbox's goroutine uses it.
+	logged time.Time
 }
 
 // entries returns how many entries may be queued for the state machine. They fit above the mark even if each of them
@@ -63,20 +67,24 @@ func (t *applyThrottle) entries() uint64 {
 	if disk.Mark == 0 {
 		return applyWindowEntries
 	}
-	if t.delay() > 0 && t.gate.Spare() < 0 {
+	if t.debt() > 0 && t.gate.Spare() < 0 {
+		if time.Since(t.logged) >= throttleLogInterval {
+			t.logged = time.Now()
+			t.log.Warn("the data disk is low: this node falls behind on writes that store far more than their size")
+		}
 		return 0
 	}
 	room := disk.Left - min(disk.Left, disk.Mark)
 	return min(max(room/command.StepMemory, leastWindowEntries), applyWindowEntries)
 }
 
-// delay returns what remains of the last delay.
-func (t *applyThrottle) delay() time.Duration {
+// debt returns how long the bucket stays below zero. It is negative while the bucket has tokens.
+func (t *applyThrottle) debt() time.Duration {
 	until := t.closedUntil.Load()
 	if until == nil {
-		return 0
+		return -burstDuration
 	}
-	return max(time.Until(*until), 0)
+	return max(time.Until(*until), -burstDuration)
 }
 
 // measure is called before the entries are applied, and the function that it returns afterwards.
@@ -97,7 +105,7 @@ func (t *applyThrottle) measure(entries []*raft.Log) (applied func()) {
 	}
 }
 
-// charge delays the next entries in proportion to the amplified bytes, if the disk has no spare room.
+// charge takes amplified bytes from the bucket, if the disk has no spare room.
 func (t *applyThrottle) charge(amplified uint64) {
 	t.amplified += amplified
 	if t.amplified < chargeBytes {
@@ -105,16 +113,13 @@ func (t *applyThrottle) charge(amplified uint64) {
 	}
 	bytes := t.amplified
 	t.amplified = 0
+	// Spare measures the disk anew. A leader needs that too, because it checks that reading before its next entry.
 	if t.gate.Spare() >= 0 {
 		return
 	}
 	marks := min(float64(bytes)/float64(t.gate.Disk().Mark), 1)
-	delay := min(t.delay()+time.Duration(marks*float64(markDuration)), longestDelay)
-	t.closedUntil.Store(new(time.Now().Add(delay)))
-	if time.Since(t.logged) >= throttleLogInterval {
-		t.logged = time.Now()
-		t.log.Warn("the data disk is low: while this node follows, it delays entries that store far more than their size")
-	}
+	debt := min(t.debt()+time.Duration(marks*float64(markDuration)), longestDelay)
+	t.closedUntil.Store(new(time.Now().Add(debt)))
 }
 
 // isHeavy reports whether the entries after one index, up to another, store more than a step beyond their size. It

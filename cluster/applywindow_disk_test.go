@@ -58,11 +58,12 @@ func TestHowLongEntriesAreDelayed(t *testing.T) {
 		leftMiB, entries, entryKiB, storedKiB uint64
 		want                                  time.Duration
 	}{
-		{"a disk with spare room", 121, 1, 0, 2048, 0},
-		{"a low disk", 119, 1, 0, 2048, time.Second},
-		{"delays add up", 50, 3, 0, 2048, 3 * time.Second},
-		{"small amounts add up", 50, 32, 0, 64, time.Second},
-		{"an entry that stores what it carries", 50, 10, 1024, 2048, 0},
+		{"a disk with spare room", 121, 100, 0, 2048, 0},
+		{"a burst on a low disk", 119, 5, 0, 2048, 0},
+		{"more than a burst", 119, 6, 0, 2048, time.Second},
+		{"delays add up", 50, 8, 0, 2048, 3 * time.Second},
+		{"small amounts add up", 50, 192, 0, 64, time.Second},
+		{"entries that store what they carry", 50, 100, 1024, 2048, 0},
 		{"a huge amount", 50, 2, 0, 1 << 30, longestDelay},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -122,15 +123,25 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	_, err := follower.Snapshot(t.Context())
 	must(t, err)
 
-	var behind progressResponse
-	waitFor(t, "the follower answers", func() (answers bool) {
-		behind, answers = leader.roster.progress(t.Context(), leader.replica.otherVoters())[raft.ServerID(follower.id)]
-		return answers
-	})
-	behind.DiskLow = false // as for a moment after each compaction
-	slowButCurrent := progressResponse{Applied: last, keepsUp: true, roundTrip: time.Hour}
-	if behind.Applied >= last || behind.canLead() || behind.leadsBetter(slowButCurrent) {
-		t.Errorf("the follower isn't behind entry %d, or could lead: %+v", last, behind)
+	if got := follower.succession.ownCandidacy(0).Handicap; got != handicapMayFillDisk {
+		t.Errorf("the follower's handicap in an election is %d", got)
+	}
+	// The leader may have applied light entries since, or the follower may have restarted.
+	for _, forgetful := range []*testNode{leader, follower} {
+		mean := &forgetful.replica.inbox.Load().window.throttle.meanAmplified
+		before := mean.Swap(0)
+		var behind progressResponse
+		waitFor(t, "the follower answers", func() (answers bool) {
+			progress := leader.roster.progress(t.Context(), leader.replica.otherVoters())
+			behind, answers = progress[raft.ServerID(follower.id)]
+			return answers
+		})
+		mean.Store(before)
+		behind.DiskLow = false // as for a moment after each compaction
+		slowButCurrent := progressResponse{Applied: last, keepsUp: true, roundTrip: time.Hour}
+		if behind.Applied >= last || behind.canLead() || behind.leadsBetter(slowButCurrent) {
+			t.Errorf("the follower isn't behind entry %d, or could lead: %+v", last, behind)
+		}
 	}
 	d.set(plenty, follower.id)
 	follower.waitTitle(t, "last")

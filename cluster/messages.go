@@ -93,6 +93,9 @@ type progressResponse struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// DiskScarce is admission.Disk.Scarce. An older release never sets it.
 	DiskScarce bool `json:"disk_scarce,omitempty"`
+	// HeavyBacklog is replica.isHeavy for the entries that the node has yet to apply. The node judges by the entries
+	// before them, which a restart makes it forget. So the caller adds its own judgement, by the newest entries.
+	HeavyBacklog bool `json:"heavy_backlog,omitempty"`
 	// DiskBytes is the size of the data disk. It is 0 if that is unknown, or the node runs an older release.
 	DiskBytes uint64 `json:"disk_bytes,omitempty"`
 	// Level is the highest format level that the node knows.
@@ -112,13 +115,11 @@ type progressResponse struct {
 	roundTrip time.Duration
 	// keepsUp is the result of replica.keepsUp for the node. The caller sets it.
 	keepsUp bool
-	// heavyBacklog is the result of replica.isHeavy for the entries that the node has yet to apply. The caller sets it.
-	heavyBacklog bool
 }
 
 // canLead reports whether the node could take writes at once if it led.
 func (p progressResponse) canLead() bool {
-	return p.keepsUp && !p.heavyBacklog && !p.DiskLow && !p.DiskFull && !p.Diverged
+	return p.keepsUp && !p.HeavyBacklog && !p.DiskLow && !p.DiskFull && !p.Diverged
 }
 
 // leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins, and
@@ -128,8 +129,8 @@ func (p progressResponse) leadsBetter(other progressResponse) bool {
 	if p.DiskLow != other.DiskLow {
 		return other.DiskLow
 	}
-	if p.heavyBacklog != other.heavyBacklog {
-		return other.heavyBacklog
+	if p.HeavyBacklog != other.HeavyBacklog {
+		return other.HeavyBacklog
 	}
 	latency := p.roundTrip + p.Syncs.typical()
 	otherLatency := other.roundTrip + other.Syncs.typical()

@@ -259,7 +259,7 @@ func (r *roster) progressOfSome(
 			resp.roundTrip = time.Since(sent)
 			r.clock.report(s.ID, resp.ClockMs)
 			resp.keepsUp = r.replica.keepsUp(resp, commit)
-			resp.heavyBacklog = r.replica.isHeavy(resp.Applied, commit)
+			resp.HeavyBacklog = resp.HeavyBacklog || r.replica.isHeavy(resp.Applied, commit)
 			mu.Lock()
 			defer mu.Unlock()
 			answers[s.ID] = resp

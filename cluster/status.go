@@ -288,6 +288,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		_ = g.roster.foundDuplicate(req.Duplicate)
 	}
 	applied, _ := g.state.Applied()
+	last, _ := g.entries.LastIndex() // an error of the log ends the process
 	_, level := g.state.Level()
 	snapshot := g.replica.install()
 	disk := g.gate.Disk()
@@ -309,6 +310,8 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		DiskWait:   max(g.disk.waiting(), g.voteDisk.waiting()),
 		Candidacy:  g.replica.silence.lastLoss(),
 		ClockMs:    g.host.o.Now().UnixMilli(),
+
+		HeavyBacklog: g.replica.isHeavy(applied, last),
 	}, nil
 }
 

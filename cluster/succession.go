@@ -55,7 +55,8 @@ type candidacy struct {
 const (
 	handicapBacklog = iota + 1 // it has much of its log still to apply
 	handicapDiskLow
-	handicapFenced // it must not lead
+	handicapMayFillDisk // its disk is low, and its backlog is heavy
+	handicapFenced      // it must not lead
 )
 
 // compare is positive if c's node should stand rather than other's. The log comes first, as in Raft's rule for votes,
@@ -166,12 +167,16 @@ func (s *succession) ownCandidacy(term uint64) *candidacy {
 	} else { // a snapshot has replaced the whole log
 		own.LastTerm = appliedTerm
 	}
+	isLow := !s.gate.MayLead()
+	isHeavy := s.replica.isHeavy(applied, last)
 	switch {
 	case s.fencing.checkMember() != nil:
 		own.Handicap = handicapFenced
-	case !s.gate.MayLead():
+	case isLow && isHeavy:
+		own.Handicap = handicapMayFillDisk
+	case isLow:
 		own.Handicap = handicapDiskLow
-	case s.replica.entries.BytesSince(applied) > promoteGap || s.replica.isHeavy(applied, last):
+	case s.replica.entries.BytesSince(applied) > promoteGap || isHeavy:
 		own.Handicap = handicapBacklog
 	}
 	return own

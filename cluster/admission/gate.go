@@ -203,15 +203,16 @@ func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
 	return g.refuse(g.objection(g.owners[o], size, deletes, gap, 1))
 }
 
-// CheckDisk returns *contract.OverloadError if writes other than deletions are refused for lack of disk space. It is
-// for a write that has been admitted, and has waited since.
+// CheckDisk returns *contract.OverloadError if the disk is low. It is for a write that has been admitted, and has
+// waited since.
 func (g *Gate) CheckDisk() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if share, detail := g.refuses(contract.DiskLow, load{}, 0, false, 0); share > 0 {
-		return g.refuse(contract.DiskLow, detail)
+	if !g.disk.Low { // refuses would count the admitted writes against themselves
+		return nil
 	}
-	return nil
+	_, detail := g.refuses(contract.DiskLow, load{}, 0, false, 0)
+	return g.refuse(contract.DiskLow, detail)
 }
 
 // objection returns the first reason to refuse a write of an owner who has own in flight, or "". A reason that refuses

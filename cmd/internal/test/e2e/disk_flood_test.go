@@ -22,8 +22,9 @@ import (
 //test:disk
 func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 	const chats, writers, appends = 20, 64, 1500
+	const mark = 100 << 20 // the default for these disks
 	var disks []*proctest.Disk
-	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(100 << 20)} // the default for these disks
+	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(mark)}
 	c := proctest.Start(t, proctest.Options{Nodes: 3, Args: args, NodeArgs: func(n *proctest.Node) []string {
 		disk := proctest.NewMemoryDisk(t, 400<<20)
 		disks = append(disks, disk)
@@ -50,10 +51,16 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 			for done.Load() < appends && ctx.Err() == nil {
 				a, err := entrance.Do(ctx, http.MethodPost, chat(writer)+"/snippets", map[string]any{"content": "A turn."},
 					wire.HeaderIdempotencyKey, rand.Text())
-				if err == nil && a.Status == http.StatusOK {
+				switch {
+				case err != nil: // the node stays up, so the test has ended
+					return
+				case a.Status == http.StatusOK:
 					done.Add(1)
-				} else {
+				case a.Status == http.StatusServiceUnavailable || a.Status == http.StatusGatewayTimeout:
 					contract.Pause(ctx, 300*time.Millisecond)
+				default:
+					t.Errorf("status %d: %.300s", a.Status, a.Body)
+					return
 				}
 			}
 		})
@@ -84,5 +91,8 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 	t.Logf("the least free space was %d MiB", leastFree()>>20)
 	if leastFree() == 0 {
 		t.Error("a disk had no space left")
+	}
+	if leastFree() > 2*mark {
+		t.Error("no disk came near its mark, so the flood was too weak for this test")
 	}
 }
