@@ -122,7 +122,7 @@ func (t *applyThrottle) charge(amplified uint64) {
 	t.closedUntil.Store(new(time.Now().Add(debt)))
 }
 
-// isHeavy reports whether the entries after one index, up to another, store more than a step beyond their size. It
+// isHeavy reports whether the entries after one index, up to another, store more than a step of amplified bytes. It
 // judges them by the last ones that this node has applied. A node with such a backlog should not lead: it would apply
 // the backlog without a throttle, and take no writes meanwhile.
 func (r *replica) isHeavy(after, through uint64) bool {

@@ -119,7 +119,9 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 		c.write("filler", fmt.Sprint(i))
 	}
 	last := c.write("d", "last").GetIndex()
-	waitFor(t, "the follower has the log", func() bool { return follower.replica.raft.Load().LastIndex() >= last })
+	waitFor(t, "the follower has the log, and knows that it is committed", func() bool {
+		return follower.replica.raft.Load().LastIndex() >= last && follower.replica.inbox.Load().leaderCommit.Load() >= last
+	})
 	_, err := follower.Snapshot(t.Context())
 	must(t, err)
 
@@ -145,6 +147,17 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	}
 	d.set(plenty, follower.id)
 	follower.waitTitle(t, "last")
+}
+
+// All voters have the same log, so the one that has applied less has the other's backlog too, whatever it believes.
+func TestAHeavyBacklogIsBetterThanALongerOne(t *testing.T) {
+	ahead := progressResponse{Applied: 980, HeavyBacklog: true, keepsUp: true, roundTrip: time.Hour}
+	for _, knows := range []bool{false, true} {
+		behind := progressResponse{Applied: 500, HeavyBacklog: knows, keepsUp: true}
+		if behind.leadsBetter(ahead) || !ahead.leadsBetter(behind) {
+			t.Errorf("%+v is preferred to %+v", behind, ahead)
+		}
+	}
 }
 
 func TestQueuedWritesThatStoreMuchAreRefusedOnceTheDiskIsLow(t *testing.T) {

@@ -93,8 +93,8 @@ type progressResponse struct {
 	DiskFull bool `json:"disk_full,omitempty"`
 	// DiskScarce is admission.Disk.Scarce. An older release never sets it.
 	DiskScarce bool `json:"disk_scarce,omitempty"`
-	// HeavyBacklog is replica.isHeavy for the entries that the node has yet to apply. The node judges by the entries
-	// before them, which a restart makes it forget. So the caller adds its own judgement, by the newest entries.
+	// HeavyBacklog is replica.isHeavy for the committed entries that the node has yet to apply. The node judges by the
+	// entries before them, which a restart makes it forget. So the caller adds its own judgement, by the newest entries.
 	HeavyBacklog bool `json:"heavy_backlog,omitempty"`
 	// DiskBytes is the size of the data disk. It is 0 if that is unknown, or the node runs an older release.
 	DiskBytes uint64 `json:"disk_bytes,omitempty"`
@@ -122,15 +122,15 @@ func (p progressResponse) canLead() bool {
 	return p.keepsUp && !p.HeavyBacklog && !p.DiskLow && !p.DiskFull && !p.Diverged
 }
 
-// leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins, and
-// then one without a heavy backlog. Next, a node that keeps up wins if its round trip and sync together are much
-// faster. Otherwise the higher applied index wins.
+// leadsBetter reports whether p's node would be a better leader than other's. A node whose disk isn't low wins.
+// Next, a node that keeps up wins if its round trip and sync together are much faster, unless a backlog is heavy.
+// Otherwise the higher applied index wins.
 func (p progressResponse) leadsBetter(other progressResponse) bool {
 	if p.DiskLow != other.DiskLow {
 		return other.DiskLow
 	}
-	if p.HeavyBacklog != other.HeavyBacklog {
-		return other.HeavyBacklog
+	if p.HeavyBacklog || other.HeavyBacklog { // the longer backlog contains the other, even if its node doesn't know
+		return p.Applied > other.Applied
 	}
 	latency := p.roundTrip + p.Syncs.typical()
 	otherLatency := other.roundTrip + other.Syncs.typical()

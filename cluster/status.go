@@ -288,7 +288,6 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		_ = g.roster.foundDuplicate(req.Duplicate)
 	}
 	applied, _ := g.state.Applied()
-	last, _ := g.entries.LastIndex() // an error of the log ends the process
 	_, level := g.state.Level()
 	snapshot := g.replica.install()
 	disk := g.gate.Disk()
@@ -311,7 +310,7 @@ func (g *Group) onProgress(_ context.Context, req *progressRequest) (*progressRe
 		Candidacy:  g.replica.silence.lastLoss(),
 		ClockMs:    g.host.o.Now().UnixMilli(),
 
-		HeavyBacklog: g.replica.isHeavy(applied, last),
+		HeavyBacklog: g.replica.isHeavy(applied, applied+g.applyGap()),
 	}, nil
 }
 

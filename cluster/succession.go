@@ -51,7 +51,7 @@ type candidacy struct {
 	Stands bool `json:"stands,omitempty"`
 }
 
-// The handicaps of a candidacy.
+// The handicaps of a candidacy. Nodes only compare these numbers, so releases may differ in what each one means.
 const (
 	handicapBacklog = iota + 1 // it has much of its log still to apply
 	handicapDiskLow

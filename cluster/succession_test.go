@@ -229,6 +229,7 @@ func TestTheLibraryElectsIfTheSuccessorIsRefused(t *testing.T) {
 func TestTheLogDecidesWhoStands(t *testing.T) {
 	for name, row := range map[string]struct{ better, worse candidacy }{
 		"a later term beats a longer log": {candidacy{LastTerm: 3, LastIndex: 5}, candidacy{LastTerm: 2, LastIndex: 9}},
+		"a low disk beats a filling one":  {candidacy{Handicap: handicapDiskLow}, candidacy{Handicap: handicapMayFillDisk}},
 		"a longer log beats a handicap":   {candidacy{LastIndex: 6, Handicap: handicapDiskLow}, candidacy{LastIndex: 5}},
 		"of equal logs, the applied one":  {candidacy{LastIndex: 5}, candidacy{LastIndex: 5, Handicap: handicapBacklog}},
 	} {

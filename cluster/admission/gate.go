@@ -208,7 +208,7 @@ func (g *Gate) CheckFor(o fair.Owner, size int64, deletes bool) error {
 func (g *Gate) CheckDisk() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !g.disk.Low { // refuses would count the admitted writes against themselves
+	if !g.disk.Low { // g.refuses would count the admitted writes against themselves
 		return nil
 	}
 	_, detail := g.refuses(contract.DiskLow, load{}, 0, false, 0)
