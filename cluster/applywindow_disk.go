@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,16 +18,22 @@ import (
 const (
 	// leastWindowEntries lets one entry wait in Raft's queue while another is applied.
 	leastWindowEntries = 2
-	// usualAmplification is how many times its size an entry may store: its data, and a stored result. The bytes beyond
-	// that are called amplified.
+	// usualAmplification is how many times its size an entry may store: its data, and a stored result. The keys and
+	// index rows of short writes may take overheadFactor times the size on top, up to maxOverheadBytes. The bytes
+	// beyond that are called amplified.
 	usualAmplification = 2
-	// markDuration sets the rate of the token bucket: a mark of amplified bytes in that time. Compactions leave half of
-	// the mark free, and that half must outlast two rounds of reclaiming, which are ten seconds apart.
+	overheadFactor     = 16
+	maxOverheadBytes   = 256 << 10
+	// markDuration sets the full rate of the token bucket: a mark of amplified bytes in that time. Compactions leave
+	// half of the mark free, and that half must outlast two rounds of reclaiming, which are ten seconds apart.
 	markDuration = 50 * time.Second
-	// burstDuration sets the size of the bucket to a tenth of the mark, so that clients don't notice a short burst.
-	burstDuration = markDuration / 10
-	// longestDelay bounds the wait for the next entry, however much the last one has stored.
-	longestDelay = 10 * time.Second
+	// leastPace is the share of the full rate at which a node goes on without room for compactions. It may yet reach an
+	// entry that frees space without one, such as the deletion of a collection.
+	leastPace = 1.0 / 8
+	// burstMarks is the size of the bucket, so that clients don't notice a short burst.
+	burstMarks = 0.1
+	// maxDebtMarks bounds the wait for the next entry, however much the last one has stored.
+	maxDebtMarks = 0.2
 	// chargeBytes is how many amplified bytes may be stored between two looks at the disk.
 	chargeBytes = 1 << 20
 	// meanEntries is the time constant, in entries, of the moving average of their amplified bytes.
@@ -46,8 +53,7 @@ type applyThrottle struct {
 	}
 	// storedBytes is that of Parts.
 	storedBytes func() uint64
-	// closedUntil is when the bucket was or will be at zero. It is nil before the first charge.
-	closedUntil atomic.Pointer[time.Time]
+	bucket      markBucket
 	// meanAmplified is the exponential moving average of an entry's amplified bytes.
 	meanAmplified atomic.Uint64
 
@@ -67,7 +73,10 @@ func (t *applyThrottle) entries() uint64 {
 	if disk.Mark == 0 {
 		return applyWindowEntries
 	}
-	if t.debt() > 0 && t.gate.Spare() < 0 {
+	if used := t.bucket.add(disk, 0); used > 0 && t.gate.Spare() < 0 {
+		if used <= burstMarks {
+			return 1 // the next entry is likely to be amplified too, and may empty the bucket
+		}
 		if time.Since(t.logged) >= throttleLogInterval {
 			t.logged = time.Now()
 			t.log.Warn("the data disk is low: this node falls behind on writes that store far more than their size")
@@ -78,15 +87,6 @@ func (t *applyThrottle) entries() uint64 {
 	return min(max(room/command.StepMemory, leastWindowEntries), applyWindowEntries)
 }
 
-// debt returns how long the bucket stays below zero. It is negative while the bucket has tokens.
-func (t *applyThrottle) debt() time.Duration {
-	until := t.closedUntil.Load()
-	if until == nil {
-		return -burstDuration
-	}
-	return max(time.Until(*until), -burstDuration)
-}
-
 // measure is called before the entries are applied, and the function that it returns afterwards.
 func (t *applyThrottle) measure(entries []*raft.Log) (applied func()) {
 	if t == nil {
@@ -94,7 +94,8 @@ func (t *applyThrottle) measure(entries []*raft.Log) (applied func()) {
 	}
 	usual := t.storedBytes()
 	for _, entry := range entries {
-		usual += usualAmplification * uint64(len(entry.Data))
+		size := uint64(len(entry.Data))
+		usual += usualAmplification*size + min(overheadFactor*size, maxOverheadBytes)
 	}
 	return func() {
 		stored := t.storedBytes()
@@ -114,12 +115,38 @@ func (t *applyThrottle) charge(amplified uint64) {
 	bytes := t.amplified
 	t.amplified = 0
 	// Spare measures the disk anew. A leader needs that too, because it checks that reading before its next entry.
-	if t.gate.Spare() >= 0 {
-		return
+	if t.gate.Spare() < 0 {
+		t.bucket.add(t.gate.Disk(), bytes)
 	}
-	marks := min(float64(bytes)/float64(t.gate.Disk().Mark), 1)
-	debt := min(t.debt()+time.Duration(marks*float64(markDuration)), longestDelay)
-	t.closedUntil.Store(new(time.Now().Add(debt)))
+}
+
+// markBucket is a token bucket that counts in marks, and whose rate follows the free space.
+type markBucket struct {
+	mu       sync.Mutex // guards the fields below
+	used     float64    // above burstMarks, the bucket is in debt
+	refilled time.Time
+}
+
+// add refills the bucket for the time that has passed, takes tokens for the bytes, and returns how many are missing.
+func (b *markBucket) add(disk admission.Disk, bytes uint64) (usedMarks float64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	refill := pace(disk) * now.Sub(b.refilled).Seconds() / markDuration.Seconds()
+	b.refilled = now
+	b.used = min(max(b.used-refill, 0)+float64(bytes)/float64(disk.Mark), burstMarks+maxDebtMarks)
+	return b.used
+}
+
+// pace returns the share of the full rate that a disk allows. It is proportional control: the less room compactions
+// have, the longer they need to free what has been stored, and at a fixed rate the node would outrun them.
+func pace(disk admission.Disk) float64 {
+	if disk.Full { // the last quarter of the mark lets the node flush, stop and start again
+		return 0
+	}
+	room := admission.CompactionRoom(disk.Left, disk.Mark)
+	roomAtMark := admission.CompactionRoom(disk.Mark, disk.Mark)
+	return min(max(float64(room)/float64(roomAtMark), leastPace), 1)
 }
 
 // isHeavy reports whether the entries after one index, up to another, store more than a step of amplified bytes. It

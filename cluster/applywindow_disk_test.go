@@ -32,7 +32,9 @@ func newThrottledDisk(leftMiB uint64) *throttledDisk {
 	return d
 }
 
-func (d *throttledDisk) Disk() admission.Disk { return admission.Disk{Left: d.left, Mark: 100 << 20} }
+func (d *throttledDisk) Disk() admission.Disk {
+	return admission.Disk{Left: d.left, Mark: 100 << 20, Full: d.left < 25<<20}
+}
 
 func (d *throttledDisk) Spare() int64 { return int64(d.left) - 120<<20 }
 
@@ -61,10 +63,13 @@ func TestHowLongEntriesAreDelayed(t *testing.T) {
 		{"a disk with spare room", 121, 100, 0, 2048, 0},
 		{"a burst on a low disk", 119, 5, 0, 2048, 0},
 		{"more than a burst", 119, 6, 0, 2048, time.Second},
-		{"delays add up", 50, 8, 0, 2048, 3 * time.Second},
-		{"small amounts add up", 50, 192, 0, 64, time.Second},
+		{"delays add up", 100, 8, 0, 2048, 3 * time.Second},
+		{"small amounts add up", 100, 192, 0, 64, time.Second},
 		{"entries that store what they carry", 50, 100, 1024, 2048, 0},
-		{"a huge amount", 50, 2, 0, 1 << 30, longestDelay},
+		{"short writes with their index rows", 50, 10_000, 2, 16, 0},
+		{"a huge amount", 100, 2, 0, 1 << 30, 10 * time.Second},
+		{"half the room for compactions", 75, 6, 0, 2048, 2 * time.Second},
+		{"no room for compactions", 30, 6, 0, 2048, 8 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			d := newThrottledDisk(c.leftMiB)
@@ -75,11 +80,31 @@ func TestHowLongEntriesAreDelayed(t *testing.T) {
 			for d.entries() == 0 {
 				contract.Pause(t.Context(), 10*time.Millisecond)
 			}
-			if got := time.Since(began); got != c.want {
+			if got := time.Since(began).Truncate(100 * time.Millisecond); got != c.want {
 				t.Errorf("%s: the window is closed for %v, want %v", c.name, got, c.want)
 			}
 		})
 	}
+}
+
+func TestABacklogNeverTakesTheLastQuarterOfTheMark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const storedKiB = 8 << 10
+		d := newThrottledDisk(98)
+		for end := time.Now().Add(time.Hour); time.Now().Before(end); contract.Pause(t.Context(), time.Second) {
+			for range d.entries() {
+				d.left -= min(d.left, storedKiB<<10) // nothing can be reclaimed
+				d.apply(0, storedKiB)
+			}
+		}
+		if d.left < 25<<20-storedKiB<<10 || d.left >= 25<<20 {
+			t.Errorf("%d MiB are left, want at most one entry less than 25", d.left>>20)
+		}
+		d.left = 120 << 20
+		if d.entries() == 0 {
+			t.Error("the window stays closed although the disk has space again")
+		}
+	})
 }
 
 // amplifyingCluster returns a cluster in which each entry stores 64 MiB, on disks with a mark of 1 GiB.

@@ -377,6 +377,15 @@ func TestLagIsJudgedInSecondsAndASlowDiskIsNamed(t *testing.T) {
 	}
 }
 
+func TestLagOnALowDiskAsksForSpace(t *testing.T) {
+	for left, want := range map[uint64]bool{0: true, 119: true, 120: false} {
+		n := wire.NodeStatus{Lag: 70, StalenessSeconds: 20, DiskLeftBytes: left << 20, DiskLowBytes: 100 << 20}
+		if got := find(t, nodeChecks(n), "lag", ""); strings.Contains(got.Advice, "Free space") != want {
+			t.Errorf("with %d MiB left: %+v", left, got)
+		}
+	}
+}
+
 func TestACompactionWithoutRoomIsReported(t *testing.T) {
 	status := &wire.Status{Leader: "n1", Nodes: []wire.NodeStatus{{ID: "n1", Reachable: true}}}
 	status.Nodes[0].Storage.MissingBytes = 48 << 20
