@@ -87,7 +87,7 @@ func (w *applyWindow) limit(commit uint64, incoming []entrySize) uint64 {
 			continue
 		}
 		if entries == 0 { // not earlier, so that an idle node doesn't look at its disk for each request
-			allowed = w.throttle.entries()
+			allowed = w.throttle.entries(w.replica.entries.BytesSince(w.start.Load()))
 		}
 		entries++
 		bytes += size

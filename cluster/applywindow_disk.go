@@ -23,7 +23,7 @@ const (
 	// beyond that are called amplified.
 	usualAmplification = 2
 	overheadFactor     = 16
-	maxOverheadBytes   = 256 << 10
+	maxOverheadBytes   = 32 << 10
 	// markDuration sets the full rate of the token bucket: a mark of amplified bytes in that time. Compactions leave
 	// half of the mark free, and that half must outlast two rounds of reclaiming, which are ten seconds apart.
 	markDuration = 50 * time.Second
@@ -34,6 +34,8 @@ const (
 	burstMarks = 0.1
 	// maxDebtMarks bounds the wait for the next entry, however much the last one has stored.
 	maxDebtMarks = 0.2
+	// markPerUnapplied is the mark divided by how much log may wait behind a delay.
+	markPerUnapplied = 64
 	// chargeBytes is how many amplified bytes may be stored between two looks at the disk.
 	chargeBytes = 1 << 20
 	// meanEntries is the time constant, in entries, of the moving average of their amplified bytes.
@@ -63,9 +65,9 @@ type applyThrottle struct {
 	logged time.Time
 }
 
-// entries returns how many entries may be queued for the state machine. They fit above the mark even if each of them
-// stores a whole step.
-func (t *applyThrottle) entries() uint64 {
+// entries returns how many entries may be queued for the state machine, given the size of the unapplied log. They fit
+// above the mark even if each of them stores a whole step.
+func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 	if t == nil {
 		return applyWindowEntries
 	}
@@ -73,15 +75,24 @@ func (t *applyThrottle) entries() uint64 {
 	if disk.Mark == 0 {
 		return applyWindowEntries
 	}
-	if used := t.bucket.add(disk, 0); used > 0 && t.gate.Spare() < 0 {
-		if used <= burstMarks {
-			return 1 // the next entry is likely to be amplified too, and may empty the bucket
-		}
+	// The unapplied log can't be truncated, and catching up on it outruns the compactions too. So once much of it has
+	// piled up, a further delay would cost more space than it saves.
+	if unappliedBytes > disk.Mark/markPerUnapplied {
+		t.bucket.forgiveDebt()
+	}
+	used := t.bucket.add(disk, 0)
+	if used > 0 && t.gate.Spare() >= 0 {
+		used = 0
+	}
+	switch {
+	case used > burstMarks, used > 0 && disk.Full:
 		if time.Since(t.logged) >= throttleLogInterval {
 			t.logged = time.Now()
 			t.log.Warn("the data disk is low: this node falls behind on writes that store far more than their size")
 		}
 		return 0
+	case used > 0, disk.Full: // the next entry may be the one that has to close the window
+		return 1
 	}
 	room := disk.Left - min(disk.Left, disk.Mark)
 	return min(max(room/command.StepMemory, leastWindowEntries), applyWindowEntries)
@@ -136,6 +147,13 @@ func (b *markBucket) add(disk admission.Disk, bytes uint64) (usedMarks float64) 
 	b.refilled = now
 	b.used = min(max(b.used-refill, 0)+float64(bytes)/float64(disk.Mark), burstMarks+maxDebtMarks)
 	return b.used
+}
+
+// forgiveDebt leaves the bucket empty if it is in debt.
+func (b *markBucket) forgiveDebt() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.used = min(b.used, burstMarks)
 }
 
 // pace returns the share of the full rate that a disk allows. It is proportional control: the less room compactions

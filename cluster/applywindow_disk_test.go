@@ -45,7 +45,7 @@ func (d *throttledDisk) apply(entryKiB, storedKiB uint64) {
 }
 
 func TestTheWindowIsNarrowOnASmallDisk(t *testing.T) {
-	for leftMiB, want := range map[uint64]uint64{0: 2, 100: 2, 420: 10, 100_000: 128} {
+	for leftMiB, want := range map[uint64]uint64{0: 1, 100: 2, 420: 10, 100_000: 128} {
 		w := windowOver(t, [2]int{500, 10})
 		w.throttle = newThrottledDisk(leftMiB).applyThrottle
 		if got := w.limit(500, nil); got != want {
@@ -77,7 +77,7 @@ func TestHowLongEntriesAreDelayed(t *testing.T) {
 				d.apply(c.entryKiB, c.storedKiB)
 			}
 			began := time.Now()
-			for d.entries() == 0 {
+			for d.entries(0) == 0 {
 				contract.Pause(t.Context(), 10*time.Millisecond)
 			}
 			if got := time.Since(began).Truncate(100 * time.Millisecond); got != c.want {
@@ -87,24 +87,50 @@ func TestHowLongEntriesAreDelayed(t *testing.T) {
 	}
 }
 
-func TestABacklogNeverTakesTheLastQuarterOfTheMark(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const storedKiB = 8 << 10
-		d := newThrottledDisk(98)
-		for end := time.Now().Add(time.Hour); time.Now().Before(end); contract.Pause(t.Context(), time.Second) {
-			for range d.entries() {
-				d.left -= min(d.left, storedKiB<<10) // nothing can be reclaimed
-				d.apply(0, storedKiB)
+func TestABacklogStopsBeforeTheDiskIsFull(t *testing.T) {
+	for _, c := range []struct {
+		name                                   string
+		leftMiB, entryKiB, storedKiB, leastMiB uint64
+	}{
+		{"short entries", 98, 0, 8 << 10, 17},
+		{"padded entries", 98, 8, 136, 23},
+		{"after a restart", 24, 0, 1 << 10, 23},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newThrottledDisk(c.leftMiB)
+			for end := time.Now().Add(time.Hour); time.Now().Before(end); contract.Pause(t.Context(), time.Second) {
+				for range d.entries(0) {
+					d.left -= min(d.left, c.storedKiB<<10) // nothing can be reclaimed
+					d.apply(c.entryKiB, c.storedKiB)
+				}
 			}
-		}
-		if d.left < 25<<20-storedKiB<<10 || d.left >= 25<<20 {
-			t.Errorf("%d MiB are left, want at most one entry less than 25", d.left>>20)
-		}
-		d.left = 120 << 20
-		if d.entries() == 0 {
-			t.Error("the window stays closed although the disk has space again")
-		}
-	})
+			if left := d.left >> 20; left < c.leastMiB || left >= 25 {
+				t.Errorf("%s: %d MiB are left, want %d to 24", c.name, left, c.leastMiB)
+			}
+			d.left = 50 << 20
+			contract.Pause(t.Context(), 2*time.Minute)
+			if d.entries(0) == 0 {
+				t.Errorf("%s: the window stays closed although the node takes entries again", c.name)
+			}
+		})
+	}
+}
+
+func TestALongLogEndsTheDelayUnlessTheDiskIsFull(t *testing.T) {
+	for _, c := range []struct{ leftMiB, logMiB, want uint64 }{{90, 1, 0}, {90, 2, 1}, {24, 2, 0}} {
+		synctest.Test(t, func(t *testing.T) {
+			d := newThrottledDisk(c.leftMiB)
+			d.apply(0, 20<<10)
+			w := windowOver(t, [2]int{int(c.logMiB), 1 << 20})
+			w.throttle = d.applyThrottle
+			if got := w.limit(c.logMiB, nil); got != c.want {
+				t.Errorf("%+v: the commit index is %d", c, got)
+			}
+			if got := d.entries(0); got != c.want {
+				t.Errorf("%+v: once the log is short again, the window has %d entries", c, got)
+			}
+		})
+	}
 }
 
 // amplifyingCluster returns a cluster in which each entry stores 64 MiB, on disks with a mark of 1 GiB.
@@ -140,7 +166,7 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	follower := c.follower()
 	d.set(lowish, follower.id)
 	waitFor(t, "the disk is low", func() bool { return follower.gate.Disk().Low })
-	for i := range 100 { // they take the follower five minutes
+	for i := range 100 { // they take the follower many minutes
 		c.write("filler", fmt.Sprint(i))
 	}
 	last := c.write("d", "last").GetIndex()
