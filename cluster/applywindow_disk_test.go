@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync/atomic"
@@ -175,6 +176,13 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	})
 	_, err := follower.Snapshot(t.Context())
 	must(t, err)
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, err = follower.ReadIndex(ctx, contract.Consistency{Level: contract.Bounded, MaxStaleness: time.Nanosecond})
+	if !errors.Is(err, contract.ErrTooStale) || errors.Is(err, contract.ErrNoLeader) {
+		t.Errorf("a bounded read fails with %v, although the leader answers", err)
+	}
 
 	if got := follower.succession.ownCandidacy(0).Handicap; got != handicapMayFillDisk {
 		t.Errorf("the follower's handicap in an election is %d", got)

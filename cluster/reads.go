@@ -415,6 +415,9 @@ func (g *reads) retry(ctx context.Context, cause error) error {
 	if contract.Pause(ctx, retryRead) {
 		return nil
 	}
+	if errors.Is(cause, contract.ErrBehind) || errors.Is(cause, contract.ErrTooStale) {
+		return cause // the leader has answered, and this node is the one that is late
+	}
 	if !errors.Is(cause, contract.ErrNoLeader) && !errors.Is(cause, contract.ErrNotReady) {
 		cause = fmt.Errorf("%w: %w", contract.ErrNoLeader, cause)
 	}
