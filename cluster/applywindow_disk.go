@@ -32,6 +32,8 @@ const (
 	leastPace = 1.0 / 8
 	// burstMarks is the size of the bucket, so that clients don't notice a short burst.
 	burstMarks = 0.1
+	// fullBurstMarks takes its place while the node takes no entries. Each restart allows that much again.
+	fullBurstMarks = 1.0 / 256
 	// maxDebtMarks bounds the wait for the next entry, however much the last one has stored.
 	maxDebtMarks = 0.2
 	// markPerUnapplied is the mark divided by how much log may wait behind a delay.
@@ -85,7 +87,7 @@ func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 		used = 0
 	}
 	switch {
-	case used > burstMarks, used > 0 && disk.Full:
+	case used > burstMarks, used > fullBurstMarks && disk.Full:
 		if time.Since(t.logged) >= throttleLogInterval {
 			t.logged = time.Now()
 			t.log.Warn("the data disk is low: this node falls behind on writes that store far more than their size")
@@ -136,6 +138,7 @@ type markBucket struct {
 	mu       sync.Mutex // guards the fields below
 	used     float64    // above burstMarks, the bucket is in debt
 	refilled time.Time
+	pace     float64 // that of the disk at the last refill
 }
 
 // add refills the bucket for the time that has passed, takes tokens for the bytes, and returns how many are missing.
@@ -143,8 +146,9 @@ func (b *markBucket) add(disk admission.Disk, bytes uint64) (usedMarks float64) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	refill := pace(disk) * now.Sub(b.refilled).Seconds() / markDuration.Seconds()
+	refill := b.pace * now.Sub(b.refilled).Seconds() / markDuration.Seconds()
 	b.refilled = now
+	b.pace = pace(disk)
 	b.used = min(max(b.used-refill, 0)+float64(bytes)/float64(disk.Mark), burstMarks+maxDebtMarks)
 	return b.used
 }

@@ -21,10 +21,12 @@ import (
 type throttledDisk struct {
 	*applyThrottle
 	left, stored uint64
+	mark         uint64
+	full         bool
 }
 
 func newThrottledDisk(leftMiB uint64) *throttledDisk {
-	d := &throttledDisk{left: leftMiB << 20}
+	d := &throttledDisk{left: leftMiB << 20, mark: 100 << 20}
 	d.applyThrottle = &applyThrottle{
 		log:         slog.New(slog.DiscardHandler),
 		gate:        d,
@@ -34,10 +36,11 @@ func newThrottledDisk(leftMiB uint64) *throttledDisk {
 }
 
 func (d *throttledDisk) Disk() admission.Disk {
-	return admission.Disk{Left: d.left, Mark: 100 << 20, Full: d.left < 25<<20}
+	d.full = d.left < d.mark/4 || d.full && d.left < d.mark/2
+	return admission.Disk{Left: d.left, Mark: d.mark, Full: d.full}
 }
 
-func (d *throttledDisk) Spare() int64 { return int64(d.left) - 120<<20 }
+func (d *throttledDisk) Spare() int64 { return int64(d.left) - int64(d.mark+d.mark/5) }
 
 func (d *throttledDisk) apply(entryKiB, storedKiB uint64) {
 	applied := d.measure([]*raft.Log{{Data: make([]byte, entryKiB<<10)}})
@@ -108,13 +111,36 @@ func TestABacklogStopsBeforeTheDiskIsFull(t *testing.T) {
 			if left := d.left >> 20; left < c.leastMiB || left >= 25 {
 				t.Errorf("%s: %d MiB are left, want %d to 24", c.name, left, c.leastMiB)
 			}
-			d.left = 50 << 20
-			contract.Pause(t.Context(), 2*time.Minute)
-			if d.entries(0) == 0 {
-				t.Errorf("%s: the window stays closed although the node takes entries again", c.name)
+			for _, leftMiB := range []uint64{49, 50} { // the node takes entries again from half the mark
+				d.left = leftMiB << 20
+				d.entries(0)
+				contract.Pause(t.Context(), 2*time.Minute)
+				if isOpen := d.entries(0) > 0; isOpen != (leftMiB == 50) {
+					t.Errorf("%s: with %d MiB left, the window is open: %t", c.name, leftMiB, isOpen)
+				}
 			}
 		})
 	}
+}
+
+// Such a node's log may end with a deletion that frees its space.
+func TestANearlyFullNodeAppliesWhatFitsEasily(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := newThrottledDisk(450)
+		d.mark = 2 << 30
+		d.apply(0, 3<<10)
+		if d.entries(0) == 0 {
+			t.Error("3 MiB have closed the window on a disk with 450 MiB left")
+		}
+
+		d = newThrottledDisk(110)
+		d.apply(0, 3<<10)
+		contract.Pause(t.Context(), time.Hour)
+		d.left = 24 << 20
+		if d.entries(0) == 0 {
+			t.Error("the writes of an hour ago have closed the window")
+		}
+	})
 }
 
 func TestALongLogEndsTheDelayUnlessTheDiskIsFull(t *testing.T) {
