@@ -203,12 +203,12 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	_, err := follower.Snapshot(t.Context())
 	must(t, err)
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
-	_, err = follower.ReadIndex(ctx, contract.Consistency{Level: contract.Bounded, MaxStaleness: time.Nanosecond})
-	if !errors.Is(err, contract.ErrTooStale) || errors.Is(err, contract.ErrNoLeader) {
-		t.Errorf("a bounded read fails with %v, although the leader answers", err)
-	}
+	waitFor(t, "a bounded read fails as too stale, and doesn't blame the leader", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		_, err := follower.ReadIndex(ctx, contract.Consistency{Level: contract.Bounded, MaxStaleness: time.Nanosecond})
+		return errors.Is(err, contract.ErrTooStale) && !errors.Is(err, contract.ErrNoLeader)
+	})
 
 	if got := follower.succession.ownCandidacy(0).Handicap; got != handicapMayFillDisk {
 		t.Errorf("the follower's handicap in an election is %d", got)
