@@ -203,11 +203,15 @@ func TestALowFollowerLeavesAmplifiedEntriesInItsLog(t *testing.T) {
 	_, err := follower.Snapshot(t.Context())
 	must(t, err)
 
-	waitFor(t, "a bounded read fails as too stale, and doesn't blame the leader", func() bool {
+	eventually(t, "a bounded read fails as too stale, and doesn't blame the leader", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		_, err := follower.ReadIndex(ctx, contract.Consistency{Level: contract.Bounded, MaxStaleness: time.Nanosecond})
-		return errors.Is(err, contract.ErrTooStale) && !errors.Is(err, contract.ErrNoLeader)
+		late := errors.Is(err, contract.ErrTooStale) && errors.Is(err, contract.ErrBehind)
+		if !late || errors.Is(err, contract.ErrNoLeader) {
+			return fmt.Errorf("the read's error is: %w", err)
+		}
+		return nil
 	})
 
 	if got := follower.succession.ownCandidacy(0).Handicap; got != handicapMayFillDisk {
