@@ -120,8 +120,9 @@ groups:
           description: "It lost contact with the majority."
           runbook_url: deploy/manual/ALERTS.md#snipdbleaderlosesquorum
       - alert: SnipdbFollowerLagging
-        # If `snipctl status` shows that the node is restoring a snapshot, wait. Otherwise check its disk and CPU. A
-        # node that never catches up needs a faster machine.
+        # If `snipctl status` shows that the node is restoring a snapshot, wait. If its disk is low,
+        # [give it space](RUNBOOK.md#a-disk-is-full). Otherwise check its disk and CPU: a node that never catches up
+        # needs a faster machine.
         expr: >-
           max by (cluster, group) (snipdb_cluster_commit_index) - on (cluster, group) group_right () snipdb_cluster_applied_index > 5000
         for: 2m
