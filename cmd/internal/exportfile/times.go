@@ -31,30 +31,14 @@ type savedTime struct {
 // An Export is client.Client.Export for one collection.
 type Export func(io.Writer, client.ExportQuery) (client.ExportSummary, error)
 
-// WithTimes runs the export with saved_at in its lines. If the cluster is too old for that field, WithTimes prints a
-// message, and exports without the field.
-func (export Export) WithTimes(
-	w io.Writer, query client.ExportQuery, messages io.Writer,
-) (client.ExportSummary, error) {
-	query.WithSavedAt = true
-	sum, err := export(w, query)
-	if !RefusesTimes(err) {
-		return sum, err
-	}
-	fmt.Fprintln(messages, "the times of appends and patches are not in the export: the cluster is too old")
-	query.WithSavedAt = false
-	return export(w, query)
-}
-
 // split runs the export, and moves each saved_at from its line to the writer times. With query.WithSavedAt, the field
 // stays in the line instead.
-func (export Export) split(
-	documents, times io.Writer, query client.ExportQuery, messages io.Writer,
-) (client.ExportSummary, error) {
+func (export Export) split(documents, times io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
 	if !query.WithSavedAt {
 		documents = timeSplitter{documents, times}
 	}
-	return export.WithTimes(documents, query, messages)
+	query.WithSavedAt = true
+	return export(documents, query)
 }
 
 // StreamDocuments writes the documents of an export to a pipe. A pipe has no times file, so StreamDocuments prints a
@@ -63,7 +47,7 @@ func StreamDocuments(
 	w io.Writer, query client.ExportQuery, export Export, messages io.Writer,
 ) (client.ExportSummary, error) {
 	var lost lineCounter
-	sum, err := export.split(w, &lost, query, messages)
+	sum, err := export.split(w, &lost, query)
 	if lost > 0 {
 		fmt.Fprintf(messages, "the times of appends and patches, by which MCP lists memories, are left out of %d of "+
 			"the lines; to keep them, add --with-saved-at\n", lost)
@@ -89,7 +73,7 @@ func WriteDocuments(
 	}
 	defer times.file.Close()
 	err = Write(name, keep, func(documents io.Writer) (err error) {
-		sum, err = export.split(documents, times, query, messages)
+		sum, err = export.split(documents, times, query)
 		if err := cmp.Or(err, times.file.Sync()); err != nil {
 			return err
 		}
@@ -128,12 +112,6 @@ func openTimes(name string, continues bool) (*partialFile, error) {
 		return nil, err
 	}
 	return openPartial(name, int64(bytes.LastIndexByte(kept, '\n')+1))
-}
-
-// RefusesTimes reports whether a read has failed because the cluster is too old for with_saved_at.
-func RefusesTimes(err error) bool {
-	e, ok := errors.AsType[*client.Error](err)
-	return ok && e.Problem.Code == wire.CodeInvalidParameter && e.Problem.Field == wire.ParamWithSavedAt
 }
 
 // timeSplitter moves saved_at from the lines of an export to another file. Each write must be one line.

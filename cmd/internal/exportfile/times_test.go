@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 const (
@@ -66,19 +65,4 @@ func TestTimesAreBesideTheLinesOfTheirExport(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantExport(t, name, plain, nil)
-}
-
-func TestAnOlderClusterExportsWithoutTimes(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "docs.ndjson")
-	older := func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
-		if query.WithSavedAt {
-			problem := wire.Problem{Code: wire.CodeInvalidParameter, Field: wire.ParamWithSavedAt}
-			return client.ExportSummary{}, &client.Error{Problem: problem}
-		}
-		return sends(nil, chat)(w, query)
-	}
-	if _, err := WriteDocuments(name, 0, client.ExportQuery{}, older, io.Discard); err != nil {
-		t.Fatal(err)
-	}
-	wantExport(t, name, chat, nil)
 }

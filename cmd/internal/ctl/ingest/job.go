@@ -248,7 +248,7 @@ func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	}
 	// The nodes never accept an embedder's vector from an owner's token.
 	j.comparesModels = (j.hasEmbedder || j.mayGetEmbedder) && !ownersToken
-	times, err := j.savedTimes(ctx)
+	times, err := j.savedTimes()
 	o.SavedAt = times.Of
 	return o, err
 }

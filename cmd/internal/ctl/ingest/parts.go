@@ -180,7 +180,8 @@ func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (ol
 	export := exportfile.Export(func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
 		return r.cl.Export(ctx, r.name, w, query, remote.Linearizable)
 	})
-	if _, err := export.WithTimes(&lines, query, io.Discard); err != nil {
+	query.WithSavedAt = true
+	if _, err := export(&lines, query); err != nil {
 		return old, err
 	}
 	for line := range bytes.Lines(lines.Bytes()) {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -22,22 +21,11 @@ import (
 // maxExpiresMs is the end of the year 9999, the last time that the API takes.
 const maxExpiresMs = 253_402_300_799_999
 
-// savedTimes returns the times in the file beside an export. If the cluster can't store them, it warns.
-func (j *Job) savedTimes(ctx context.Context) (exportfile.Times, error) {
+// savedTimes returns the times in the file beside an export.
+func (j *Job) savedTimes() (exportfile.Times, error) {
 	name := j.besideExport(exportfile.TimesSuffix)
 	if name == "" || j.DryRun {
 		return nil, nil
-	}
-	// Find out whether the cluster can import saved_at, by asking for that field in a list: a cluster supports both or
-	// neither. The status can't be used for this, because a token for one owner may not read it.
-	probe := client.ListQuery{WithSavedAt: true, Partial: true, Limit: 1}
-	_, _, err := j.Client.ListDocuments(ctx, j.Collection, probe)
-	if exportfile.RefusesTimes(err) {
-		fmt.Fprintf(j.Stderr, "warning: the times in %s are not applied: the cluster is too old\n", name)
-		return nil, nil
-	}
-	if err != nil && !remote.IsMissing(err) {
-		return nil, fmt.Errorf("nothing is imported: %w", err)
 	}
 	return exportfile.ReadTimes(name)
 }
@@ -81,7 +69,6 @@ func (r *importRun) keepTimes(
 			continue
 		}
 		switch client.CodeOf(err) {
-		case wire.CodeInvalidJSON, wire.CodeInvalidField: // the cluster is too old to support saved_at
 		case wire.CodeRevisionMismatch, wire.CodeNotFound: // another writer has changed the document
 		default:
 			r.note("check its saved_at and expires_at, which couldn't be set after its parts: " + remote.Message(err))

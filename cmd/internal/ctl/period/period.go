@@ -163,10 +163,6 @@ func Describe(u *wire.Understood, userTime time.Time) string {
 	_, offsetSeconds := userTime.Zone()
 	offset := time.Duration(offsetSeconds) * time.Second
 	from := u.Around.From.Add(offset)
-	// A period that doesn't begin at the user's midnight comes from an older node, which has read days in UTC.
-	if !from.Equal(from.Truncate(24 * time.Hour)) {
-		return u.String()
-	}
 	shifted := *u
 	shifted.Around = Period{from, u.Around.To.Add(offset)}.Around()
 	return shifted.String()

@@ -15,7 +15,6 @@ import httpx
 import pytest
 
 import snipdb
-from snipdb._http import Connections
 
 TIMES = {
     "created_at": "2020-01-01T00:00:00.000Z",
@@ -101,55 +100,6 @@ def test_an_edit_is_saved_now(source: Any, endpoints: list[str]) -> None:
 
     source.put_many([replace(source.get("n1"), texts=["new"], created_at=None)])
     assert times_in(source, endpoints)["renewed_at"] > TIMES["saved_at"]
-
-
-@pytest.mark.parametrize("unknown", [["saved_at"], ["saved_at", "renewed_at"]])
-@pytest.mark.parametrize("texts", [["short"], ["t" * 900_000] * 3], ids=["import", "put"])
-def test_a_copy_to_an_older_cluster(
-    source: Any, endpoints: list[str], monkeypatch: pytest.MonkeyPatch, unknown: list[str], texts: list[str]
-) -> None:
-    send = Connections.send
-
-    def older(self: Connections, request: httpx.Request, **_: object) -> httpx.Response:
-        """Simulate an older node: misspell the timestamp fields, so that the real node refuses them as unknown."""
-        body = request.content
-        for name in unknown:
-            body = body.replace(name.encode(), name.replace("_at", "_xx").encode())
-        misspelt = httpx.Request(request.method, request.url, headers=request.headers, content=body)
-        response = send(self, misspelt, stream=True)
-        content = response.read().replace(b"_xx", b"_at")
-        return httpx.Response(response.status_code, headers=response.headers, content=content)
-
-    doc = replace(source.get("n1"), texts=texts)
-    monkeypatch.setattr(Connections, "send", older)
-    with snipdb.Client(endpoints) as db:
-        target = db.collection(f"target-{uuid4()}")
-        with pytest.warns(RuntimeWarning, match="too old"):
-            target.put_many([doc])
-        assert times_in(target, endpoints) == {name: time for name, time in TIMES.items() if name not in unknown}
-
-        target.put_many([("n1", "earlier"), doc, ("n1", "later")])
-        assert [stored.text for stored in target.list()] == ["later"]
-
-
-@pytest.mark.parametrize("in_doubt", [False, True])
-def test_the_key_after_an_older_shards_refusal(monkeypatch: pytest.MonkeyPatch, *, in_doubt: bool) -> None:
-    keys = []
-
-    def node(_: Connections, request: httpx.Request, **__: object) -> httpx.Response:
-        keys.append(request.headers["idempotency-key"])
-        if in_doubt and len(keys) == 1:
-            raise httpx.ReadError("lost")
-        if b"saved_at" not in request.content:
-            return httpx.Response(200, json={"id": "n1", "revision": 1})
-        problem = {"code": "invalid_field", "detail": "saved_at needs all nodes", "outcome": "not_applied"}
-        return httpx.Response(422, json=problem)
-
-    monkeypatch.setattr(Connections, "send", node)
-    with snipdb.Client("http://n1:8001") as db, pytest.warns(RuntimeWarning, match="too old"):
-        db.collection("notes").put_many([{"id": "n1", "snippets": [{"content": "t" * 900_000}] * 3, **TIMES}])
-    assert len(keys) == (3 if in_doubt else 2)
-    assert (keys[0] == keys[-1]) == in_doubt
 
 
 def test_the_owner_of_a_document_from_json_is_not_used_silently(endpoints: list[str]) -> None:

@@ -121,9 +121,8 @@ class Collection {
         const putsOrRetitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, call, { onlyTexts: !putsOrRetitles });
         try {
-            const puts = converted.flatMap(({ doc }) => doc ?? []);
             const request = { path: "/batch", body, wait: wait === "embedded", ...call };
-            const reply = await this.#scope.sendPuts({ method: "POST", ...request }, puts);
+            const reply = await this.#scope.create({ method: "POST", ...request });
             const { headers } = reply;
             (0, scope_js_1.warnOfVectors)(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
             await (0, import_js_1.warnOfLostVectors)(this.#scope, hadVectors, call);

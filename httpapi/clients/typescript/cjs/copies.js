@@ -1,21 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.oldClusterWarning = void 0;
-exports.dropRefusedTime = dropRefusedTime;
 exports.timePatches = timePatches;
 const documents_js_1 = require("./documents.js");
-const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
-exports.oldClusterWarning = "the cluster is too old to store when copies were last changed; they are stored without that time";
 const maxExpiresMs = 253_402_300_799_999;
-function dropRefusedTime(puts, detail = "") {
-    const refusal = timeRefusal.exec(detail);
-    const name = refusal?.[1] ?? refusal?.[2];
-    if (!name || !puts.some((put) => name in put))
-        return false;
-    for (const put of puts)
-        delete put[name];
-    return true;
-}
 function timePatches(body, old) {
     const patches = [];
     if (body.expires_at)

@@ -2,7 +2,6 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.putMany = putMany;
 exports.warnOfLostVectors = warnOfLostVectors;
-const copies_js_1 = require("./copies.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const parts_js_1 = require("./parts.js");
@@ -117,16 +116,6 @@ async function importLines(scope, docs, options) {
     const lines = docs.map(({ line }) => line).join("\n");
     const type = "application/x-ndjson";
     const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
-    const puts = docs.map(({ input }) => input.fields);
-    for (const [i, { detail }] of results.entries()) {
-        if (!(0, copies_js_1.dropRefusedTime)(puts, detail))
-            continue;
-        scope.transport.warnOnce(copies_js_1.oldClusterWarning);
-        for (const doc of docs)
-            doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
-        results.length = i;
-        break;
-    }
     const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
     (0, scope_js_1.warnOfVectors)(sum("reembedded"), sum("other_model"));
     return results;

@@ -295,11 +295,7 @@ async function exportedLine(scope, { id, owner, updatedAt }, options) {
     const query = (0, conditions_js_1.queryOf)({ updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) }, owner);
     const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
     const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
-    const { body } = await scope.call({ method: "GET", ...read, query: withTimes }).catch((error) => {
-        if (!(0, errors_js_1.hasCode)(error, "invalid_parameter"))
-            throw error;
-        return scope.call({ method: "GET", ...read, query });
-    });
+    const { body } = await scope.call({ method: "GET", ...read, query: withTimes });
     return body.split("\n").slice(0, -1).find((line) => {
         const exported = JSON.parse(line);
         return exported.id === id && (owner || !exported.owner);

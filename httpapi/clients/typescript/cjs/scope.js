@@ -5,10 +5,8 @@ exports.warnOfVectors = warnOfVectors;
 exports.inPath = inPath;
 exports.inURLs = inURLs;
 const conditions_js_1 = require("./conditions.js");
-const copies_js_1 = require("./copies.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
-const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const maxIDChars = 6000;
 const shortestTimeout = 3000;
@@ -35,7 +33,7 @@ class Scope {
         const { method, body } = request;
         const write = { ...request, write: true };
         const isPut = method === "PUT" && typeof body === "object";
-        const reply = await (isPut ? this.sendPuts(write, [body]) : this.byID(write));
+        const reply = await (isPut ? this.create(write) : this.byID(write));
         warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
         return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };
     }
@@ -89,20 +87,6 @@ class Scope {
     }
     withOwner(query) {
         return new URLSearchParams([...(query ?? []), ...(0, conditions_js_1.queryOf)({}, this.owner)]);
-    }
-    async sendPuts({ shared = { key: (0, ids_js_1.newID)(), mayBeApplied: false }, ...request }, puts) {
-        for (;;) {
-            try {
-                return await this.create({ ...request, shared });
-            }
-            catch (error) {
-                if (!(error instanceof errors_js_1.SnipdbError) || !(0, copies_js_1.dropRefusedTime)(puts, error.detail))
-                    throw error;
-            }
-            this.transport.warnOnce(copies_js_1.oldClusterWarning);
-            if (!shared.mayBeApplied)
-                shared.key = (0, ids_js_1.newID)();
-        }
     }
     create(request) {
         return this.settings.write(this.#absolute(request));

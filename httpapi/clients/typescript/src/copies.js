@@ -11,28 +11,7 @@ import { isObject } from "./documents.js";
  * @typedef {Body & { updatedAt: Date }} Replaced the exported document that a put replaces, with its updatedAt
  */
 
-// Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a
-// new node if the document's shard isn't fully upgraded. The client must match the text, because the results of an
-// import don't report the refused field separately.
-const timeRefusal = /^the field "(?:\S+\.doc\.)?(saved_at|renewed_at)" is unknown|^(saved_at) needs all nodes/;
-export const oldClusterWarning =
-  "the cluster is too old to store when copies were last changed; they are stored without that time";
 const maxExpiresMs = 253_402_300_799_999; // the end of the year 9999, the last time that the API takes
-
-/**
- * If the error message `detail` says that the cluster is too old for saved_at or renewed_at, removes that field from
- * all `puts`. Returns whether it has removed anything.
- *
- * @param {Record<string, any>[]} puts
- * @param {string} [detail]
- */
-export function dropRefusedTime(puts, detail = "") {
-  const refusal = timeRefusal.exec(detail);
-  const name = refusal?.[1] ?? refusal?.[2];
-  if (!name || !puts.some((put) => name in put)) return false;
-  for (const put of puts) delete put[name];
-  return true;
-}
 
 /**
  * Returns the patches that give a document written in parts the timestamps that a single put would have set. expires_at

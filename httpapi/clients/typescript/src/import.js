@@ -1,5 +1,4 @@
 // putMany, which sends documents as the lines of imports.
-import { dropRefusedTime, oldClusterWarning } from "./copies.js";
 import { inputOf, maxWriteBytes, omitsVectors } from "./documents.js";
 import { PutManyError, SnipdbError, afterChanges, amended, errorOf, failBeforeWrite } from "./errors.js";
 import { putInput } from "./parts.js";
@@ -150,15 +149,6 @@ async function importLines(scope, docs, options) {
   const type = "application/x-ndjson";
   /** @type {any[]} */
   const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
-  const puts = docs.map(({ input }) => input.fields);
-  for (const [i, { detail }] of results.entries()) {
-    if (!dropRefusedTime(puts, detail)) continue;
-    scope.transport.warnOnce(oldClusterWarning);
-    for (const doc of docs) doc.line = JSON.stringify({ id: doc.input.id, ...doc.input.fields });
-    // Resend this line and all later ones, because a later line may have the same id and must be written last.
-    results.length = i;
-    break;
-  }
   const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
   warnOfVectors(sum("reembedded"), sum("other_model"));
   return results;

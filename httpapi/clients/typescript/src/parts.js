@@ -446,10 +446,7 @@ async function exportedLine(scope, { id, owner, updatedAt }, options) {
   const query = queryOf({ updatedSince: updatedAt, updatedBefore: new Date(updatedAt.getTime() + 1) }, owner);
   const withTimes = new URLSearchParams([...query, ["with_saved_at", "true"]]);
   const read = { path: "/export", consistency: "linearizable", asText: true, ...options };
-  const { body } = await scope.call({ method: "GET", ...read, query: withTimes }).catch((error) => {
-    if (!hasCode(error, "invalid_parameter")) throw error; // an older cluster refuses with_saved_at
-    return scope.call({ method: "GET", ...read, query });
-  });
+  const { body } = await scope.call({ method: "GET", ...read, query: withTimes });
   return body.split("\n").slice(0, -1).find((/** @type {string} */ line) => {
     const exported = JSON.parse(line);
     return exported.id === id && (owner || !exported.owner);

@@ -12,14 +12,6 @@ const times = {
 
 const newCollection = (options) => new Snipdb({ endpoints, ...options }).collection(`copies-${randomUUID()}`);
 
-/** Simulates older nodes: misspells some timestamp fields, so that the real nodes refuse them as unknown. */
-const olderCollection = (unknown) => newCollection({
-  async fetch(url, init) {
-    const response = await fetch(url, { ...init, body: init.body?.replace(unknown, "$1_xx") });
-    return new Response((await response.text()).replaceAll("_xx", "_at"), response);
-  },
-});
-
 async function newSource() {
   const source = newCollection();
   await source.put({ id: "n1", content: "text", ...times });
@@ -50,18 +42,6 @@ for (const [name, copy] of Object.entries(copies)) {
     await copy(source, target);
     assert.deepEqual(await timesIn(target), await timesIn(source));
   });
-
-  test(`a copy by ${name} to an older cluster`, withNodes, async (t) => {
-    const warnings = t.mock.method(console, "warn", () => {}).mock;
-    const source = await newSource();
-    const { created_at, renewed_at } = times;
-    for (const [unknown, kept] of [[/(saved)_at/g, { renewed_at }], [/(saved|renewed)_at/g, {}]]) {
-      const target = olderCollection(unknown);
-      await copy(source, target);
-      assert.deepEqual(await timesIn(target), { created_at, ...kept });
-    }
-    assert.match(warnings.calls[0].arguments[0], /too old/);
-  });
 }
 
 test("recall lists copies by their times", withNodes, async () => {
@@ -80,30 +60,6 @@ test("an edit is saved now", withNodes, async () => {
 
   await source.put({ ...(await source.get("n1")), content: "new", createdAt: undefined });
   assert.ok((await timesIn(source)).renewed_at > times.saved_at);
-});
-
-test("an older cluster gets the versions of a document in order", withNodes, async (t) => {
-  t.mock.method(console, "warn", () => {});
-  const target = olderCollection(/(saved)_at/g);
-  const doc = await (await newSource()).get("n1");
-  await target.putMany([{ id: "n1", content: "earlier" }, doc, { id: "n1", content: "later" }]);
-  assert.equal((await target.get("n1")).content, "later");
-});
-
-test("after an older shard's refusal, only a write in doubt keeps its key", async (t) => {
-  t.mock.method(console, "warn", () => {});
-  const problem = { code: "invalid_field", detail: "saved_at needs all nodes", outcome: "not_applied" };
-  for (const inDoubt of [false, true]) {
-    const keys = [];
-    const fetch = (_, { headers, body }) => {
-      keys.push(headers["Idempotency-Key"]);
-      if (inDoubt && keys.length === 1) throw new TypeError("lost");
-      return body.includes("saved_at") ? Response.json(problem, { status: 422 }) : Response.json({ id: "n1" });
-    };
-    await newCollection({ endpoints: "http://n1:8001", fetch }).put({ id: "n1", content: "text", ...times });
-    assert.equal(keys.length, inDoubt ? 3 : 2);
-    assert.equal(keys[0] === keys.at(-1), inDoubt);
-  }
 });
 
 test("the nodes ignore this client's fields, which an older one sends along", withNodes, async () => {

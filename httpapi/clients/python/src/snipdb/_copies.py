@@ -12,15 +12,8 @@ from contextlib import suppress
 from datetime import datetime, timedelta, timezone
 from typing import Any, NamedTuple
 
-from ._calls import to_json
 from ._data import parse_time
 from ._values import json_value
-
-# Matches the messages that refuse saved_at or renewed_at. The first comes from an older node, and the second from a new
-# node if the document's shard isn't fully upgraded. The client must match the text, because the results of an import
-# don't report the refused field separately.
-TIME_REFUSAL = re.compile(r'the field "(saved_at|renewed_at)" is unknown|(saved_at) needs all nodes')
-OLD_CLUSTER_WARNING = "the cluster is too old to store when copies were last changed; they are stored without that time"
 
 EPOCH = datetime.fromtimestamp(0, timezone.utc)
 MILLISECOND = timedelta(milliseconds=1)
@@ -47,19 +40,6 @@ def times_of_copy(original_times: object, created_at: object) -> dict[str, str]:
         with suppress(ValueError):  # leave other formats for the node to validate
             created_at = parse_time(created_at)
     return times if parse_time(times.pop("created_at", None)) == created_at else {}
-
-
-def without_refused_time(put: bytes, detail: str) -> bytes | None:
-    """Return the body `put` without the timestamp that an older cluster has refused.
-
-    `detail` is the error message. Return None if it isn't a refusal of saved_at or renewed_at, or if `put` doesn't have
-    the refused field.
-    """
-    refusal = TIME_REFUSAL.match(detail)
-    if not refusal:
-        return None
-    fields = json.loads(put)
-    return to_json(fields) if fields.pop(refusal[1] or refusal[2], None) else None
 
 
 def time_patches(new: dict[str, Any], replaced: Version | None) -> list[dict[str, Any]]:

@@ -8,7 +8,6 @@ from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
 from ._cluster import log, retry_of
-from ._copies import OLD_CLUSTER_WARNING, without_refused_time
 from ._errors import Error, after_changes, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
@@ -98,19 +97,12 @@ class Import(Request):
         if reply.status != 200:
             return reply
         done, revision, failed, reembedded, other_model = 0, 0, None, 0, 0
-        too_old = False
         for text in reply.body.split(b"\n")[:-1]:  # after the last line end, there is nothing or half a line
             result = json.loads(text)
             code = result.get("code", "")
             # A line can only get "not_found" for its collection, and then the others would get it too.
             if result.get("done") or code == "not_found" or retry_of(code, result["status"]):
                 failed = result
-                break
-            if without_refused_time(self.lines[done][1], result.get("detail", "")):
-                # Resend this line and all later ones, because a later line may have the same id and must be written
-                # last.
-                self.lines = [(id, without_refused_time(line, result["detail"]) or line) for id, line in self.lines]
-                too_old = True
                 break
             if result["status"] < 300:
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
@@ -125,10 +117,10 @@ class Import(Request):
         self.lines = self.lines[done:]
         self.size = sum(len(line) + 1 for _, line in self.lines)
         self.in_doubt = bool(self.lines)
-        if done or too_old:
+        if done:
             # The node sends the response headers before it reads any document. So an import's warning comes in the last
             # line of the response instead of in a header.
-            warning = OLD_CLUSTER_WARNING if too_old else (failed or {}).get("warning", "")
+            warning = (failed or {}).get("warning", "")
             return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))

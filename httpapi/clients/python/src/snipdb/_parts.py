@@ -130,7 +130,7 @@ class _Writer:
             if not own_condition:
                 request.headers = headers | ({"If-Match": f'"{old.revision}"'} if old else {"If-None-Match": "*"})
             try:
-                return (yield from self._attempt(self.scope._send_put, request, _contents(part)))
+                return (yield from self._attempt(self.scope._settings.write, request, _contents(part)))
             except Error as error:
                 if own_condition or error.code not in ("revision_mismatch", "already_exists"):
                     raise
@@ -298,12 +298,7 @@ def _stored_version(scope: Scope, id: str) -> Steps[Version | None]:
         # An export can't select by id, so it selects by the millisecond of the last change.
         times = time_conditions(None, None, found.updated_at, found.updated_at + timedelta(milliseconds=1))
         query = times | owner_query(found.owner) | consistency_query("linearizable")
-        try:
-            lines = yield from _export(scope, query | {"with_saved_at": "true"})
-        except Error as error:
-            if error.code != "invalid_parameter":  # an older cluster refuses with_saved_at
-                raise
-            lines = yield from _export(scope, query)
+        lines = yield from _export(scope, query | {"with_saved_at": "true"})
         for line in lines.splitlines():
             exported = json.loads(line)
             if (exported["id"], owner_of(exported)) == (id, found.owner):
