@@ -47,7 +47,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 # upgrade from it, and its golden files must not change. An unchanged checkout of a tag is itself that release, so its
 # own tags don't count.
 OWN_TAGS      = $(shell git diff --quiet HEAD 2>/dev/null && git tag --points-at HEAD)
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 $(addprefix --exclude=,$(OWN_TAGS)) 2>/dev/null),dd55434)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 $(addprefix --exclude=,$(OWN_TAGS)) 2>/dev/null),307f70b)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
@@ -159,10 +159,6 @@ ALL_TEST_STEPS := $(TEST_STEPS) $(FULL_STEPS) $(E2E_PARTS) test-older
 
 lint: setup ## check Go, Python, TypeScript and shell scripts
 	@.ci/steps $(LINT_STEPS)
-
-# quick runs the unit tests. It stays because earlier releases had it.
-quick: setup
-	@.ci/steps test-unit test-timed
 
 test: setup ## run the fast tests that a change affects, and a cluster of three real nodes
 	@$(RUN_STEPS) $(TEST_STEPS)
@@ -485,7 +481,7 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 	SNIPDB_COMPARE_SHARDS='$(or $(SHARDS),1 2)' SNIPDB_COMPARE_FLAGS='$(FLAGS)' \
 		SNIPDB_COMPARE_DOCUMENTS='$(or $(DOCUMENTS),2000)' $(COMPARE) -bench '^BenchmarkCompareShards$$/$(LOAD)'
 
-.PHONY: help setup build wheel package source version run lint quick test test-full lint-and-test $(LINT_STEPS) $(ALL_TEST_STEPS) race
+.PHONY: help setup build wheel package source version run lint test test-full lint-and-test $(LINT_STEPS) $(ALL_TEST_STEPS) race
 .PHONY: manual proto golden released-data fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-disk test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards

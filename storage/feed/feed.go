@@ -157,9 +157,6 @@ type ShardPage struct {
 	Reader SnippetReader
 }
 
-// Part is the released name of ShardPage.
-type Part = ShardPage
-
 // Page is the response to a Request. The consumer must get its changes in order, part by part.
 type Page struct {
 	Parts []ShardPage

@@ -261,8 +261,6 @@ func collectCounters(send sender, c *storage.Counters) {
 	cache("data", c.DataHits, c.DataMisses)
 	cache("index", c.IndexHits, c.IndexMisses)
 	cache("filter", c.FilterHits, c.FilterMisses)
-	// This series is always 0, because the block cache holds no vectors. It stays because earlier releases exported it.
-	cache("blob", 0, 0)
 
 	counter := func(name, help string, value uint64) {
 		send.counter("snipdb_storage_"+name, help, float64(value))

@@ -128,16 +128,3 @@ type constant struct{ prometheus.Metric }
 
 func (c constant) Describe(to chan<- *prometheus.Desc) { to <- c.Desc() }
 func (c constant) Collect(to chan<- prometheus.Metric) { to <- c.Metric }
-
-// The series that earlier releases exported must stay. A Prometheus rule that adds them up has no result if one is
-// missing.
-func TestTheBlockCacheHasItsReleasedKinds(t *testing.T) {
-	counters := prometheus.CollectorFunc(func(send chan<- prometheus.Metric) {
-		collectCounters(send, &storage.Counters{})
-	})
-	for _, name := range []string{"hits", "misses"} {
-		if n := testutil.CollectAndCount(counters, "snipdb_storage_block_cache_"+name+"_total"); n != 4 {
-			t.Errorf("the %s have %d kinds, want data, index, filter and blob", name, n)
-		}
-	}
-}

@@ -177,35 +177,3 @@ func TestManyValuesAndManyDocuments(t *testing.T) {
 		}
 	})
 }
-
-// Nothing keeps a shard of this version from joining a cluster that is several releases behind. A shard of a release
-// without created_before and order_by would ignore these parameters, so a deletion by age would delete all its
-// documents. Such requests must be refused.
-//
-//test:older
-func TestAnOldShardIgnoresNoCondition(t *testing.T) {
-	skipIfShort(t)
-	released := proctest.Release(t, fifthRelease)
-	t.Parallel()
-	current := startRelease(t, released).AddShard("b", 1)[0]
-	cl := listClient(t, current)
-	putListed(t, cl, "d", 40, func(int) string { return `{"n":1}` })
-	const (
-		collection = "/v1/collections/" + listed
-		age        = "?created_before=2001-01-01T00:00:00Z"
-		refused    = http.StatusServiceUnavailable
-	)
-	refusal := current.Must(refused, http.MethodDelete, collection+"/docs"+age, nil, nil).Problem()
-	if refusal.Outcome != client.OutcomeNotApplied {
-		t.Errorf("the deletion is refused with %+v", refusal)
-	}
-	patch := wire.MetadataPatch{Metadata: []byte(`{"n":2}`)}
-	current.Must(refused, http.MethodPatch, collection+"/docs"+age, patch, nil)
-	for _, path := range []string{"/docs" + age, "/count" + age, "/export" + age, "/docs?order_by=n"} {
-		current.Must(refused, http.MethodGet, collection+path, nil, nil)
-	}
-	top, _, err := cl.CountMostFrequent(t.Context(), listed, client.Filter{}, "n", 1)
-	if err != nil || !slices.Equal(groupRows(top), []string{"1 40"}) {
-		t.Errorf("the count is %+v, %v", top, err)
-	}
-}

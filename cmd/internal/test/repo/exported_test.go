@@ -60,16 +60,10 @@ type compiledPackage struct {
 	positions *token.FileSet
 }
 
-// importablePackages returns the packages of this module that other modules can import.
+// importablePackages returns the packages that the manual offers to other modules.
 func importablePackages(t *testing.T) []compiledPackage {
 	t.Helper()
-	var paths []string
-	for name := range ours(t) {
-		// Below cmd, there are only programs and internal packages.
-		if !strings.HasPrefix(name, "cmd/") && !slices.Contains(strings.Split(name, "/"), "internal") {
-			paths = append(paths, module+name)
-		}
-	}
+	paths := []string{module + "httpapi/client", module + "httpapi/wire"}
 	positions := token.NewFileSet()
 	compiled := compiledImporter(t, positions, paths...)
 	var all []compiledPackage

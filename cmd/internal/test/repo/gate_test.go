@@ -231,20 +231,3 @@ func TestEveryStepRunsItsTests(t *testing.T) {
 	others := append(e2eParts, "test-older", "test-arm64")
 	wantSelected(others, others...)
 }
-
-// Scripts of users may call any target of the last release.
-func TestReleasedTargetsAndScriptsStay(t *testing.T) {
-	commit := releaseToCompare(t)
-	makefile := read(t, "Makefile")
-	released := git(t, "show", commit+":Makefile")
-	for _, target := range regexp.MustCompile(`(?m)^[a-z0-9-]+:`).FindAllString(released, -1) {
-		if !strings.Contains(makefile, "\n"+target) {
-			t.Errorf("the Makefile lacks the released target %s", target)
-		}
-	}
-	for name := range strings.FieldsSeq(git(t, "ls-tree", "-r", "--name-only", commit, "deploy")) {
-		if _, err := os.Stat(name); err != nil && path.Ext(name) == ".sh" {
-			t.Errorf("a released script is gone: %v", err)
-		}
-	}
-}

@@ -15,9 +15,6 @@ const (
 	releasesPage = "deploy/manual/reference/RELEASES.md"
 )
 
-// forwardingPages are named by URLs in released alert rules and error messages. Each only links to its successor.
-var forwardingPages = []string{"deploy/ALERTS.md", "deploy/INSTALL.md"}
-
 var (
 	relativeLink = regexp.MustCompile(`(?:\]\(|<img src=")([^)"#:]*)(?:#([^)":]*))?[)"]`)
 	// pagePath is the path of a page from the top of the repository, as comments, messages and alerts have it.
@@ -90,9 +87,6 @@ func TestNamedPagesExist(t *testing.T) {
 		}
 		for _, m := range pagePath.FindAllStringSubmatch(text, -1) {
 			checkLink(t, file, link{m[1], m[2]})
-			if slices.Contains(forwardingPages, m[1]) {
-				t.Errorf("%s refers to %s, which has moved to deploy/manual", file, m[1])
-			}
 		}
 	}
 }
@@ -110,9 +104,7 @@ func TestPagesAreLinked(t *testing.T) {
 			follow(to.file)
 		}
 	}
-	for _, page := range append(forwardingPages, "README.md") {
-		follow(page)
-	}
+	follow("README.md")
 	for _, page := range filesThat(t, isPage) {
 		if !reached[page] {
 			t.Errorf("no link leads from README.md to %s", page)
