@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -43,6 +44,10 @@ const (
 	authWait = 2 * time.Second
 )
 
+// tokenForm matches the beginning of our tokens. A cluster without tokens ignores other keys, because the clients of
+// Qdrant and OpenAI demand one.
+var tokenForm = regexp.MustCompile(fmt.Sprintf(`^[a-z0-9]{%d}\.`, tokenIDLength))
+
 // failedTries bounds the requests with a wrong token from one address. Secrets are too
 // long to be guessed, but each of these requests costs a round of the voters.
 var failedTries = []*command.RateLimit{
@@ -60,13 +65,8 @@ func (x *exchange) authenticate() error {
 		return nil
 	}
 	token := x.bearerToken()
-	if id, _, ok := strings.Cut(token, "."); ok && len(id) == tokenIDLength && !x.secured() {
-		// The cluster's first tokens may be so new that this node knows of none, and would let an owner's token read
-		// everything. If the node can't find out, it goes by what it knows: without tokens, any request may do that.
-		_ = x.awaitTokens()
-	}
 	switch {
-	case !x.secured():
+	case !x.secured() && !tokenForm.MatchString(token):
 		x.who = principal{role: roleAdmin} // without authentication, every client is an administrator
 		return nil
 	case token == "" && hasAdminCertificate(x.g.Request.TLS):
@@ -92,6 +92,11 @@ func (x *exchange) authenticate() error {
 	// The token may be so new that this node has not applied its creation yet.
 	if err := x.awaitTokens(); err != nil {
 		return err
+	}
+	if !x.secured() {
+		// The sender relies on the token's limits, and must not become an administrator instead.
+		return apierr.New(wire.CodeUnauthorized, "", "this cluster has no tokens, so the token is of another cluster, "+
+			"or a restore has lost it: send none, or run `snipctl token create` without it")
 	}
 	x.who, err = x.s.identify(token)
 	return err

@@ -403,6 +403,22 @@ func TestFailedLoginsAreLimited(t *testing.T) {
 	n.want(t, 200, nil, "GET", "/v1/cluster/status", "", n.as(rootToken)...)
 }
 
+// After a restore to a time before the first token, an owner's program must not become an administrator.
+func TestAClusterWithoutTokensRefusesATokenOfAnother(t *testing.T) {
+	var foreign wire.Token
+	startNode(t, nil).want(t, 201, &foreign, "POST", "/v1/tokens", `{"role":"read"}`)
+	n := startNode(t, nil)
+	a := n.want(t, 401, nil, "GET", "/v1/collections", "", "Authorization", "Bearer "+foreign.Token)
+	if !strings.Contains(string(a.body), "this cluster has no tokens") {
+		t.Errorf("the refusal is %s", a.body)
+	}
+	n.want(t, 401, nil, "PUT", "/v1/collections/c/docs/d", `{}`, "Authorization", "Bearer "+foreign.Token)
+	n.want(t, 401, nil, "GET", "/collections", "", "Api-Key", foreign.Token)
+	for _, key := range []string{"unused", "sk-no-key-needed.1"} {
+		n.want(t, 200, nil, "GET", "/v1/collections", "", "Authorization", "Bearer "+key)
+	}
+}
+
 // Without a root token, a node on loopback needs no authentication until the first token is created.
 func TestFirstTokenEnablesAuthentication(t *testing.T) {
 	n := startNode(t, nil)
@@ -438,7 +454,6 @@ func TestRevokingTheLastTokenWarnsIfThatOpensTheCluster(t *testing.T) {
 		check("the first revocation", revoke(204, other.ID).header.Get(wire.HeaderWarning), false)
 		check("its retry", string(revoke(404, other.ID).body), false)
 		check("the last revocation", revoke(204, last.ID).header.Get(wire.HeaderWarning), root == "")
-		check("its retry", string(revoke(404, last.ID).body), root == "")
 	}
 }
 
