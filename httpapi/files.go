@@ -69,7 +69,9 @@ func (c *call) file() (write.File, error) {
 		Sync:        c.query.sync,
 		InFolder:    c.query.inFolder,
 		AllIDs:      c.query.allIDs,
-		ForceOwner:  c.query.forceOwner,
+		ForceOwner:  c.query.forceOwner && !c.prefersStrictHandling(),
+
+		SentForceOwner: c.query.forceOwner,
 	}
 	if f.Name == "" {
 		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")
@@ -93,23 +95,39 @@ func (c *call) file() (write.File, error) {
 	if f.ExpiresAt, err = c.fileExpiry(); err != nil {
 		return f, err
 	}
-	f.Owner, err = c.fileOwner()
+	f.Owner, err = c.fileOwner(f.ForceOwner)
 	return f, err
+}
+
+// prefersStrictHandling reports whether the request has "Prefer: handling=strict" (RFC 7240), which cancels
+// force_owner. The clients send both, because a node of 307f70b ignores the header, and without force_owner it would
+// store a document under the owner that the file names.
+func (c *call) prefersStrictHandling() bool {
+	for preference := range strings.SplitSeq(c.headers("Prefer"), ",") {
+		preference, _, _ = strings.Cut(preference, ";") // its parameters
+		name, value, _ := strings.Cut(preference, "=")
+		if strings.EqualFold(strings.TrimSpace(name), "handling") {
+			return strings.Trim(value, " \t\"") == "strict"
+		}
+	}
+	return false
 }
 
 // fileOwner returns the owner of an upload, or nil. Its errors must not name force_owner as their field. Released
 // clients would conclude that the node is too old for that parameter, and repeat the upload without it.
-func (c *call) fileOwner() (*wire.Owner, error) {
+func (c *call) fileOwner(isForced bool) (*wire.Owner, error) {
 	owner, err := c.owner()
 	switch {
 	case err != nil:
 		return nil, err
-	case c.query.forceOwner && owner.IsZero():
+	case isForced && owner.IsZero():
 		return nil, apierr.Param(wire.ParamOwnerType, "and %s are needed with %s",
 			wire.ParamOwnerID, wire.ParamForceOwner)
-	case c.query.forceOwner && c.params.Get(wire.ParamOwnerField) != "":
+	case isForced && c.params.Get(wire.ParamOwnerField) != "":
 		return nil, apierr.Param(wire.ParamOwnerField, "lets the file name the owners; leave it out, or leave out %s",
 			wire.ParamForceOwner)
+	case !isForced && !c.params.Has(wire.ParamOwnerType):
+		return nil, nil // a token for one owner limits each document, as in any write
 	}
 	return renderOwner(owner), nil
 }

@@ -14,8 +14,8 @@ import (
 const (
 	asGuest     = "&owner_type=user&owner_id=guest"
 	forcedGuest = asGuest + "&force_owner=true"
-	// overruled is part of the note that an upload returns if the file names a different owner than the request.
-	overruled = "because the file names their owner"
+	// byField lets the file name owners, although the request has one.
+	byField = "&owner_field=owner.id"
 )
 
 func zipped(t *testing.T, name, content string) string {
@@ -38,7 +38,7 @@ func (n *node) wantOwnersAndIDs(t *testing.T, want string) {
 	}
 }
 
-func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
+func TestAnUploadForOneOwnerLeavesOtherOwnersAlone(t *testing.T) {
 	const ann = `"owner":{"type":"user","id":"ann"}`
 	const page = "---\nowner: {type: user, id: ann}\n---\nOne day.\n"
 	n := startNode(t, nil)
@@ -54,6 +54,15 @@ func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
 			var before, after wire.Document
 			n.want(t, 201, &before, "PUT", "/v1/collections/c/docs/a.md", `{`+ann+`,"content":"Three months."}`)
 			query := "sync=true&name=" + name + forcedGuest
+			var refusal wire.Problem
+			n.want(t, 422, &refusal, "POST", filesPath+"?name="+name+asGuest, file)
+			if !strings.Contains(refusal.Detail, `"user/ann" instead of user/guest; send force_owner=true`) {
+				t.Errorf("%s: got %+v", name, refusal)
+			}
+			n.want(t, 422, nil, "POST", filesPath+"?in_folder=true&name="+name+asGuest, file)
+			n.want(t, 422, nil, "POST", filesPath+"?"+query, file, "Prefer", "handling=strict")
+			n.want(t, 422, nil, "POST", filesPath+"?"+query, file, "Prefer", `wait=9, Handling = "strict"; x`)
+			n.wantOwnersAndIDs(t, "ann/a.md")
 			if ids == wire.IDsGlobal {
 				n.want(t, 409, nil, "POST", filesPath+"?"+query, file)
 				n.wantOwnersAndIDs(t, "ann/a.md")
@@ -79,6 +88,7 @@ func TestAnUploadIsRefusedWholeIfItsCallerCannotBeObeyed(t *testing.T) {
 		query, rows, field string
 		status             int
 	}{
+		{asGuest, "-/new guest/a ann/b", "", 422},
 		{forcedGuest, "-/new ann/a bob/a", "", 422},
 		{forcedGuest, "-/new -/a ann/a", "", 422},
 		{forcedGuest, "-/new ann/taken", "", 409},
@@ -113,30 +123,30 @@ func TestARecordThatNamesTheCallerCollidesWithNoneThatNamesNobody(t *testing.T) 
 	}
 }
 
-func TestAForcedSyncDeletesOnlyTheCallersDocuments(t *testing.T) {
+func TestAnOwnersSyncDeletesOnlyThatOwnersDocuments(t *testing.T) {
 	n := startNode(t, nil)
-	got := n.upload(t, "name=f.jsonl&sync=true"+asGuest, ownedRows("ann/a -/b"))
-	if !strings.Contains(fmt.Sprint(got.Notes), overruled+": 1") {
-		t.Errorf("the notes are %q", got.Notes)
-	}
+	n.upload(t, "name=f.jsonl&sync=true"+asGuest+byField, ownedRows("ann/a -/b"))
 	n.upload(t, "name=f.jsonl&sync=true"+forcedGuest, ownedRows("ann/c"))
 	n.wantOwnersAndIDs(t, "ann/a guest/c")
 
 	// The continuation of a text is found by its id, whoever owns it.
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/t.md%232", `{"owner":{"type":"user","id":"ann"},"content":"x",
 		"metadata":{"path":"t.md","format":"markdown","_upload":"t.md","_upload_by":"user/guest"}}`)
-	n.upload(t, "name=t.md&sync=true"+forcedGuest, "A text.")
+	n.upload(t, "name=t.md&sync=true"+asGuest, "A text.")
 	n.wantOwnersAndIDs(t, "ann/a guest/c guest/t.md ann/t.md#2")
 }
 
+// The hash of a step depends on force_owner and not on Prefer, which a node of 307f70b ignores.
 func TestARetryMayAddForceOwnerUnlessTheFileNamesOwners(t *testing.T) {
 	n := startNode(t, nil)
-	n.upload(t, "name=f.jsonl"+asGuest, ownedRows("-/a"), "Idempotency-Key", "first")
-	n.upload(t, "name=f.jsonl"+asGuest, ownedRows("ann/b"), "Idempotency-Key", "second")
-	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/a", "")
-	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/b", "")
-	n.upload(t, "name=f.jsonl"+forcedGuest, ownedRows("-/a"), "Idempotency-Key", "first")
-	n.want(t, 422, nil, "POST", filesPath+"?name=f.jsonl"+forcedGuest, ownedRows("ann/b"), "Idempotency-Key", "second")
+	const file = "name=f.jsonl"
+	n.upload(t, file+asGuest, ownedRows("-/a"), "Idempotency-Key", "first")
+	n.upload(t, file+asGuest, ownedRows("guest/b"), "Idempotency-Key", "second")
+	n.upload(t, file+forcedGuest, ownedRows("guest/c"), "Idempotency-Key", "third", "Prefer", "handling=strict")
+	n.want(t, 200, nil, "DELETE", "/v1/collections/c/docs?id=a&id=b&id=c", "")
+	n.upload(t, file+forcedGuest, ownedRows("-/a"), "Idempotency-Key", "first")
+	n.want(t, 422, nil, "POST", filesPath+"?"+file+forcedGuest, ownedRows("guest/b"), "Idempotency-Key", "second")
+	n.upload(t, file+forcedGuest, ownedRows("guest/c"), "Idempotency-Key", "third")
 	n.wantOwnersAndIDs(t, "")
 }
 
@@ -160,7 +170,7 @@ func TestAForcedUploadCountsForTheCallersQuota(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner","quota":{"documents":2}}`)
 	const file = "name=f.jsonl&sync=true"
-	n.upload(t, file+asGuest, ownedRows("ann/a"))
+	n.upload(t, file+asGuest+byField, ownedRows("ann/a"))
 	got := n.upload(t, file+forcedGuest, ownedRows("ann/a ann/b bob/c"))
 	if got.Failed != 1 || got.Failures[0].Code != wire.CodeQuotaExceeded {
 		t.Errorf("got %+v", got)

@@ -87,7 +87,7 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "an owner's upload leaves the rows of another uploader", settings: perOwner,
-			first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/a bob/b eve/c",
+			first: "bob/a eve/c", secondQuery: asAnn + byField, second: "bob/b", want: "bob/a bob/b eve/c",
 		},
 		{
 			name: "a row has the number of one in its owner's own file", settings: perOwner,
@@ -100,7 +100,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "an owner's own file names another owner too", settings: global,
-			firstQuery: asAnn, first: "-/a -/b bob/c", second: "ann/a bob/c", want: "ann/a ann/b bob/c", note: inDoubt,
+			firstQuery: asAnn + byField, first: "-/a -/b bob/c", second: "ann/a bob/c",
+			want: "ann/a ann/b bob/c", note: inDoubt,
 		},
 		{
 			name: "an owner's upload leaves the owner's row in another file", settings: perOwner,
@@ -110,7 +111,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		{name: "numbered", settings: global, first: "ann ann ann", second: "ann", want: "ann/f.jsonl:1", deleted: 2},
 		{
 			name: "an owner's upload names another owner", settings: perOwner,
-			firstQuery: asAnn, first: "bob/a eve/c", secondQuery: asAnn, second: "bob/b", want: "bob/b", deleted: 2,
+			firstQuery: asAnn + byField, first: "bob/a eve/c", secondQuery: asAnn + byField, second: "bob/b",
+			want: "bob/b", deleted: 2,
 		},
 		{
 			name: "no row names an owner any more", settings: global,
@@ -125,8 +127,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			if stored := n.ownersAndIDs(t); stored != tt.want {
 				t.Errorf("the collection has %s, want %s", stored, tt.want)
 			}
-			isAboutOwner := func(note string) bool { return strings.Contains(note, overruled) }
-			notes := strings.Join(slices.DeleteFunc(got.Notes, isAboutOwner), "\n")
+			isAboutColumns := func(note string) bool { return strings.HasPrefix(note, "the columns became") }
+			notes := strings.Join(slices.DeleteFunc(got.Notes, isAboutColumns), "\n")
 			wrongNotes := !strings.Contains(notes, tt.note) || tt.note == "" && notes != ""
 			if got.Deleted != tt.deleted || got.Stale+got.Failed != 0 || wrongNotes {
 				t.Errorf("got %+v", got)
@@ -224,7 +226,9 @@ func TestAnOwnersTokenFindsNoStaleRowsOfOthers(t *testing.T) {
 	}
 	n.want(t, 200, nil, "POST", file, ownedRows("-/b1 -/b2"), tokenOf("bob")...)
 	var got wire.FileResult
-	n.want(t, 200, &got, "POST", file, ownedRows("ann/a1 bob/b1"), tokenOf("ann")...)
+	ann := tokenOf("ann")
+	n.want(t, 422, nil, "POST", file+"&owner_type=user&owner_id=ann", ownedRows("ann/a1 bob/b1"), ann...)
+	n.want(t, 200, &got, "POST", file, ownedRows("ann/a1 bob/b1"), ann...)
 	if got.Failed != 1 || got.Stale+got.Deleted+len(got.Notes) != 0 {
 		t.Errorf("got %+v", got)
 	}

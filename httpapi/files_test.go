@@ -93,10 +93,8 @@ func TestUploadOfOneIDForTwoOwners(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
 	var got wire.FileResult
-	n.want(t, 200, &got, "POST", filesPath+"?name=a.ndjson&owner_type=t&owner_id=1",
-		`{"id":"p","text":"one"}`+"\n"+`{"id":"p","text":"two","owner":{"type":"t","id":"2"}}`)
-	notesOnlyOwner := len(got.Notes) == 1 && strings.Contains(got.Notes[0], overruled)
-	if !slices.Equal(got.IDs, []string{"p", "p"}) || got.Failed != 0 || !notesOnlyOwner {
+	n.want(t, 200, &got, "POST", filesPath+"?name=a.ndjson"+asGuest+byField, ownedRows("-/p ann/p"))
+	if !slices.Equal(got.IDs, []string{"p", "p"}) || got.Failed != 0 {
 		t.Errorf("got %+v", got)
 	}
 }

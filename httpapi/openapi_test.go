@@ -411,6 +411,9 @@ func describedParameters(r *route) []object {
 	if r.Kind == byProposal {
 		add("header", wire.HeaderIdempotencyKey)
 	}
+	if slices.Contains(r.Params, wire.ParamForceOwner) {
+		add("header", "Prefer")
+	}
 	return out
 }
 

@@ -136,9 +136,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"show the first documents, or what --sync or --only-missing would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
 	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
-	f.Var(&fl.owner, "owner", "owner of documents that don't name one, as TYPE/ID")
-	f.BoolVar(&fl.ForceOwner, "force-owner", false,
-		"give --owner also to documents that name another, and change nothing of other owners")
+	f.Var(&fl.owner, "owner", "owner of the documents, as TYPE/ID; a file that names another is refused")
+	f.BoolVar(&fl.ForceOwner, "force-owner", false, "give --owner also to documents that name another")
 	f.BoolVar(&fl.wait, "wait", false,
 		"wait until the texts can be found by meaning; --wait=false for never (default: at a terminal)")
 	f.BoolVarP(&fl.quiet, "quiet", "q", false, "don't show progress")

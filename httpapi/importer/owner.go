@@ -2,6 +2,7 @@ package importer
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -9,7 +10,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file implements Options.ForceOwner, which gives all documents of a file the owner that the caller chooses.
+// This file confines an import to the owner that its caller names, whatever the file says.
+
+// ErrOtherOwner ends the reading of a file that names another owner than Options.Owner. ReadFile fails with it.
+var ErrOtherOwner = errors.New("add --force-owner to store it as yours, or leave out --owner to keep its owners")
 
 // ErrIDCollision is the error of an item that would replace an earlier item of its file, because Options.ForceOwner
 // gives both the same owner. ReadFile fails with it.
@@ -18,10 +22,17 @@ var ErrIDCollision = errors.New("their ids would collide under one owner; use a 
 // syncMarks are the metadata fields by which an upload or an import finds the documents of a file's earlier version.
 var syncMarks = []string{"_upload", "_upload_by", "_import"}
 
-// forceOwner replaces the owner that the file gives a document with Options.Owner.
-func (in *input) forceOwner(doc *wire.DocumentInput) {
+// IsForOneOwner reports whether the import may only write and delete documents of Options.Owner.
+func (o *Options) IsForOneOwner() bool { return o.Owner != nil && o.OwnerField == "" }
+
+// confine refuses a document that names another owner than Options.Owner, or gives it that owner if it is forced.
+func (in *input) confine(doc *wire.DocumentInput) error {
 	namesCaller := doc.Owner != nil && *doc.Owner == *in.Owner
 	if doc.Owner != nil && !namesCaller {
+		if !in.ForceOwner {
+			return fmt.Errorf("the document %.100q names the owner %.100q instead of %s; %w",
+				doc.ID, ownerName(doc.Owner), ownerName(in.Owner), ErrOtherOwner)
+		}
 		// Bypass in.Note, which would drop this note if the file has already caused too many others.
 		in.Notes["a document is stored under "+ownerName(in.Owner)+", although the file names another owner"]++
 		doc.Owner = in.Owner
@@ -31,6 +42,7 @@ func (in *input) forceOwner(doc *wire.DocumentInput) {
 	if !namesCaller || isMarkedForOther(doc.Metadata, ownerName(in.Owner)) {
 		in.dropSyncMarks(doc)
 	}
+	return nil
 }
 
 func ownerName(owner *wire.Owner) string { return owner.Type + "/" + owner.ID }

@@ -709,7 +709,8 @@ func (in *input) split(rec *record, text, title string) []string {
 	return o.Snippets(sections)
 }
 
-// record converts a record to an item and yields it. It returns false if the consumer has stopped.
+// record converts a record to an item and yields it. It returns false if the consumer has stopped, or the record
+// has set in.refusal.
 func (f *files) record(in *input, rec record) bool {
 	if !rec.enclosing {
 		in.count++
@@ -730,8 +731,11 @@ func (f *files) record(in *input, rec record) bool {
 	}
 	if item.Err == nil {
 		namedOwner := item.Doc.Owner
-		if f.ForceOwner {
-			in.forceOwner(&item.Doc)
+		if f.IsForOneOwner() {
+			in.refusal = in.confine(&item.Doc)
+		}
+		if in.refusal != nil {
+			return false
 		}
 		item.Doc.ID, item.Err = f.uniqueID(in, &rec, &item.Doc, namedOwner, item.Number)
 	}

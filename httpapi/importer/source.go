@@ -135,12 +135,14 @@ type Options struct {
 	// is generated, or if it has no text.
 	InFolder bool
 	// IDsPerOwner is set if the collection has ids per owner, so that documents of different owners may share an id.
-	// Owner is then the owner that the caller gives to documents which name none.
 	IDsPerOwner bool
-	Owner       *wire.Owner
+	// Owner is the owner of all documents, except for those that get one from OwnerField. See ErrOtherOwner.
+	Owner *wire.Owner
 	// ForceOwner gives every document the owner Owner, even if the file names another one. Owner must be set. See also
 	// ErrIDCollision.
 	ForceOwner bool
+	// Refused has the files (Item.File) that fail without being read, each with its reason.
+	Refused map[string]error
 	// SavedAt, if not nil, is called for each line of an export that lacks saved_at, with the id and the owner in that
 	// line. It returns the time to use, or nil.
 	SavedAt func(id string, owner *wire.Owner) *wire.Time
@@ -302,6 +304,9 @@ func hidden(base string) bool {
 func (f *files) disk(name, local string) error {
 	f.file = name
 	f.hash = ""
+	if err := f.Refused[name]; err != nil {
+		return f.fileError(name, err)
+	}
 	if f.folder != nil && f.skipUnchanged(local) {
 		if !f.emit(Item{Err: ErrUnchanged}) {
 			return errStopped
@@ -383,6 +388,7 @@ type input struct {
 	file     *io.SectionReader // the copy in memory that randomAccess makes if seekable is nil
 	fileErr  error             // why there is no copy
 	unpacked *limit.Budget
+	refusal  error // why the rest of the file isn't read: see ErrOtherOwner
 
 	columns      columnRoles
 	single       bool // the import reads a single file, not a folder or an archive
@@ -459,6 +465,8 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 	switch {
 	case f.stopped:
 		return errStopped
+	case in.refusal != nil:
+		return f.fileError(in.path, in.refusal)
 	case errors.Is(err, errGenerated) && !f.single:
 		f.passedOver["generated or minified"]++
 		return nil

@@ -20,6 +20,8 @@ var forAPI = strings.NewReplacer(
 	"--prefix NAME", "id_prefix",
 	`snipctl collection create NAME --embedder ""`, `create it with the embedder ""`,
 	"--force-owner needs --owner", "force_owner needs owner_type and owner_id",
+	"add --force-owner", "send force_owner=true",
+	"leave out --owner", "upload it for no owner",
 	" --text", " text_fields",
 	" --title", " title_field",
 	" --vector", " vector_field",

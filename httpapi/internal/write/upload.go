@@ -41,10 +41,13 @@ type File struct {
 	// Name tells the file's format and id.
 	Name string
 	Data []byte
-	// Owner is the owner of documents that name none; may be nil.
+	// Owner, unless it is nil, is the only owner whose documents the upload changes. Only OwnerField can name others.
 	Owner *wire.Owner
-	// ForceOwner gives Owner to all documents, and leaves the documents of other owners alone.
+	// ForceOwner gives Owner also to documents that name another. Without it, such a file is refused.
 	ForceOwner bool
+	// SentForceOwner is set if the request has force_owner=true, even if a header cancels that. It only affects the
+	// hashes of the steps, which must be the same at a node that ignores the header.
+	SentForceOwner bool
 	// Metadata has fields that replace the fields of the same names in each document.
 	Metadata map[string]json.RawMessage
 	// ExpiresAt replaces the expiry of each document, unless it is nil.
@@ -92,7 +95,6 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 		return nil, u.nothingStored()
 	}
 	u.result.Notes = append(u.result.Notes, u.result.Explain()...)
-	u.noteOverruled()
 	if err := u.handleStale(ctx); err != nil {
 		return nil, err
 	}
@@ -135,10 +137,8 @@ type upload struct {
 	overQuota []*importer.Document
 	// refusedForCost is set once the leader has refused a step for the memory that it would take.
 	refusedForCost bool
-	// forcedIDs has the ids of the documents for which the file names an owner. It is set only with File.ForceOwner.
+	// forcedIDs has the ids of the documents for which the file names an owner. It needs File.SentForceOwner.
 	forcedIDs []snippet.Key
-	// overruled counts the stored documents that have another owner than the uploader.
-	overruled int
 	// ownIDs is set if the file has ids that are not made of its name.
 	ownIDs bool
 	// marked is set if the file's earlier version has the mark of upload_stale.go.
@@ -185,6 +185,9 @@ func (u *upload) parse(ctx context.Context) error {
 	}
 	u.options = options
 	u.options.Owner = cmp.Or(f.Owner, wireOwner(o.Scope))
+	if f.Owner == nil && !o.Scope.IsZero() {
+		options.IDsPerOwner = false // for the parser: all documents that can be stored have the token's owner
+	}
 	u.loader = loader.New(u, u.options)
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)

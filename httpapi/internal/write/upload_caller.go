@@ -16,7 +16,7 @@ import (
 )
 
 // This file has what the caller of an upload decides instead of the file: metadata, the expiry, and the owner. The
-// importer applies File.ForceOwner itself, because the owners decide which ids are duplicates.
+// importer applies File.Owner itself, because the owners decide which ids are duplicates.
 
 // overlay gives a document the request's metadata and expiry.
 func (u *upload) overlay(doc *importer.Document) {
@@ -153,7 +153,7 @@ func reencode(value any) json.RawMessage {
 // else, as when a user uploads a colleague's export. The state machine would refuse those documents anyway. This check
 // keeps the rest of the file from being stored without them.
 func (u *upload) checkForcedIDs(ctx context.Context) error {
-	if u.options.IDsPerOwner {
+	if !u.file.ForceOwner || u.options.IDsPerOwner {
 		return nil
 	}
 	for keys := range slices.Chunk(u.forcedIDs, FileBatchDocuments) {
@@ -174,15 +174,7 @@ func (u *upload) checkForcedIDs(ctx context.Context) error {
 
 // addForcedID records a document for which the file has named an owner. Call it before the default owner is set.
 func (u *upload) addForcedID(doc *wire.DocumentInput) {
-	if u.file.ForceOwner && doc.Owner != nil && snippet.ValidateID("id", doc.ID) == nil {
+	if u.file.SentForceOwner && doc.Owner != nil && snippet.ValidateID("id", doc.ID) == nil {
 		u.forcedIDs = append(u.forcedIDs, snippet.Key(doc.ID))
-	}
-}
-
-// noteOverruled adds a note to the response if the file gave documents a different owner than the request did.
-func (u *upload) noteOverruled() {
-	if u.overruled > 0 && u.file.Owner != nil && u.file.OwnerField == "" {
-		u.note("documents are stored under another owner than %s, because the file names their owner: %d; "+
-			"%s=true gives all documents the request's owner", u.uploaderName(), u.overruled, wire.ParamForceOwner)
 	}
 }

@@ -12,9 +12,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The rows of a file may name other owners than the uploader, who is the owner that the request or its token names, or
-// nobody. Such an owner may also have uploaded a file of the same name, whose documents have the same kind of ids and
-// the same mark. So another owner's document counts as a row of this file only with proof:
+// The uploader is the owner that the request or its token names, or nobody. If it is nobody, or with File.OwnerField,
+// the rows of a file may have other owners. Such an owner may also have uploaded a file of the same name, whose
+// documents have the same kind of ids and the same mark. So another owner's document counts as a row of this file only
+// with proof:
 //
 //   - Its uploaderField names the uploader.
 //   - Or it has no such field, but was written in one batch with a row that the file still has, and that batch wrote

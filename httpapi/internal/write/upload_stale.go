@@ -219,8 +219,8 @@ func (f *staleFinder) add(d *snippet.Document) {
 // document may be found both by its id and by its mark.
 func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 	owner := f.u.ownerOf(doc.Owner)
-	if f.u.file.ForceOwner && owner != f.u.uploader() {
-		return false // even if an earlier upload without ForceOwner has written it
+	if f.u.options.IsForOneOwner() && owner != f.u.uploader() {
+		return false // even if an earlier upload of this owner has written it
 	}
 	// The second test is for global ids, where a row that names no owner keeps the owner of the document it replaces.
 	inFile := f.inFile[snippet.KeyOf(doc.ID, owner)] || f.inFile[snippet.Key(key)]

@@ -13,7 +13,7 @@
 //   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
 //   - missing.go takes the place of run.go and large.go for --only-missing.
 //   - parts.go writes what is too large for a request, and undoes that if a part fails. partwriter.go sends the parts.
-//   - owner.go has the checks of --force-owner.
+//   - owner.go has the checks of --owner.
 //   - documents.go reads and deletes stored documents.
 //
 // A sync has no local state. All it knows of earlier runs is the metadata field _import (origin.go). Its steps are:

@@ -94,20 +94,26 @@ func (j *Job) canReadTwice() bool {
 	return j.Name != "-" && err == nil && (info.IsDir() || info.Mode().IsRegular())
 }
 
+func (j *Job) isFolder() bool {
+	info, err := os.Stat(j.Name)
+	return err == nil && info.IsDir()
+}
+
 // Import writes all documents of the source. The report is nil if it hasn't begun.
 func (j *Job) Import(ctx context.Context) (*Report, error) {
 	o, err := j.collectionOptions(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := j.checkCollisions(ctx, o); err != nil {
+	o.Refused, err = j.checkOwners(ctx, o, nil)
+	if err != nil {
 		return nil, err
 	}
 	source, err := j.Open(o)
 	if err != nil {
 		return nil, err
 	}
-	if info, err := os.Stat(j.Name); err == nil && info.IsDir() { // the mark lets a later --sync know the documents
+	if j.isFolder() { // the mark lets a later --sync know the documents
 		from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
 		if err != nil {
 			return nil, err
@@ -141,7 +147,8 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err != nil {
 		return nil, err
 	}
-	if err := j.checkCollisions(ctx, o); err != nil {
+	o.Refused, err = j.checkOwners(ctx, o, untouched)
+	if err != nil {
 		return nil, err
 	}
 	from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)

@@ -10,42 +10,48 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has the checks for --force-owner. Package importer sets the owner: see importer.Options.ForceOwner.
+// This file has the checks for --owner. Package importer sets the owner: see importer.Options.Owner.
 
-// isOffLimits reports whether --force-owner forbids the import to replace or delete a stored document.
+// isOffLimits reports whether --owner forbids the import to replace or delete a stored document.
 func isOffLimits(o *importer.Options, doc *wire.Document) bool {
-	return o.ForceOwner && !remote.SameOwner(doc.Owner, o.Owner)
+	return o.IsForOneOwner() && !remote.SameOwner(doc.Owner, o.Owner)
 }
 
-// checkCollisions scans the source before the import, and returns an error if --force-owner would give two documents
-// the same id. The import itself would fail only at the second document. By then the first, which may come from another
-// owner, could have replaced the owner's own document.
-func (j *Job) checkCollisions(ctx context.Context, o importer.Options) error {
-	if !o.ForceOwner || !j.canReadTwice() {
-		return nil
+// checkOwners scans the source before the import, which by itself would notice a fault only after it has stored the
+// documents before it. It returns the files of a folder that name another owner, for importer.Options.Refused. It fails
+// if the source is such a file, or if --force-owner would give two documents the same id.
+func (j *Job) checkOwners(
+	ctx context.Context, o importer.Options, untouched map[string]bool,
+) (map[string]error, error) {
+	if !o.IsForOneOwner() || !j.canReadTwice() {
+		return nil, nil
 	}
-	o.Previous = skipWholeFiles{}
+	o.Previous = needsNoScan(untouched)
 	source, err := j.Open(o)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	refused := map[string]error{}
 	for item := range source.Items {
-		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
-		}
-		if errors.Is(item.Err, importer.ErrIDCollision) {
-			return fmt.Errorf("nothing is imported: %s: %w", item.File, item.Err)
+		namesOther := errors.Is(item.Err, importer.ErrOtherOwner)
+		switch {
+		case ctx.Err() != nil:
+			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		case namesOther && j.isFolder():
+			refused[item.File] = item.Err
+		case namesOther, errors.Is(item.Err, importer.ErrIDCollision):
+			return nil, fmt.Errorf("nothing is imported: %s: %w", item.File, item.Err)
 		}
 	}
-	return nil
+	return refused, nil
 }
 
-// skipWholeFiles is an importer.Previous that skips each file that becomes a single document. It recognizes such a file
-// by its hash, which other files lack.
-type skipWholeFiles struct{}
+// needsNoScan is an importer.Previous that skips the files in the map, and each file that becomes a single document. It
+// recognizes such a file by its hash, which other files lack.
+type needsNoScan map[string]bool
 
-func (skipWholeFiles) FileOf(string) string { return "" }
+func (needsNoScan) FileOf(string) string { return "" }
 
-func (skipWholeFiles) Unchanged(_ string, hash func() string) ([]string, bool) {
-	return nil, hash() != ""
+func (n needsNoScan) Unchanged(file string, hash func() string) ([]string, bool) {
+	return nil, n[file] || hash() != ""
 }

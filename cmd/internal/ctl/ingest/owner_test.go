@@ -32,7 +32,7 @@ func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
 		run(ids, func(f *foldertest.Folder) {
 			flags := []string{"--ids", ids, "--owner", "agent/guest", "--sync"}
 			f.Write("a.jsonl", exportLine("a", "team", "one")+"\n"+exportLine("b", "team", "two"))
-			wantText(f.T, importFolder(f, flags...).Messages, "--force-owner")
+			importFolder(f, "--ids", ids, "--sync")
 
 			flags = append(flags, "--force-owner")
 			f.Write("a.jsonl", exportLine("a", "team", "one"))
@@ -43,6 +43,26 @@ func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
 			wantText(f.T, importFolder(f, flags...).Messages, "nothing is imported", "collide")
 			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages, "nothing is imported")
 			wantOwnedTexts(f, "guest:one team:one team:two")
+		})
+	}
+}
+
+func TestAFileThatNamesAnotherOwnerIsRefusedWhole(t *testing.T) {
+	t.Parallel()
+	run := startFolderTests(t)
+	for name, flags := range map[string][]string{"plain": nil, "sync": {"--sync"}, "missing": {"--only-missing"}} {
+		run(name, func(f *foldertest.Folder) {
+			flags := append(flags, "--ids", wire.IDsPerOwner, "--owner", "agent/guest")
+			f.Write("a.jsonl", exportLine("a", "guest", "one")+"\n"+exportLine("b", "team", "two"))
+			f.Write("b.md", "---\nowner: {type: agent, id: team}\n---\nthree\n")
+			f.Write("c.jsonl", exportLine("c", "guest", "four"))
+			wantText(f.T, importFolder(f, flags...).Messages, "a.jsonl", "b.md", `"agent/team"`, "--force-owner")
+			wantOwnedTexts(f, "guest:four")
+
+			// The former version of a refused file stays.
+			f.Write("c.jsonl", exportLine("d", "guest", "five")+"\n"+exportLine("c", "team", "six"))
+			wantText(f.T, importFolder(f, flags...).Messages, "c.jsonl")
+			wantOwnedTexts(f, "guest:four")
 		})
 	}
 }

@@ -309,11 +309,6 @@ func (r *importRun) note(text string) {
 }
 
 func (r *importRun) countImported(doc importer.Document) {
-	if owner := r.options.Owner; owner != nil && !remote.SameOwner(doc.First.Owner, owner) {
-		r.note("the document is stored under another owner than " + display.Owner(owner) +
-			", because it names its own; --owner applies only to documents that name none, " +
-			"unless you add --force-owner")
-	}
 	r.count(func(report *Report) {
 		report.Documents++
 		report.Snippets += doc.Snippets

@@ -74,8 +74,8 @@ func TestMovingFromPgvector(t *testing.T) {
 
 	for shift, name := range []string{"same", "other"} {
 		table := pgvectorTable(0, 32, shift)
-		wantText(t, sh.run(0, table, "import "+name+" - --owner-field who --owner user/ben"),
-			"(3×): the document is stored under another owner than user/ben")
+		sh.run(0, table, "import "+name+" - --owner-field who --owner user/ben")
+		wantText(t, sh.run(0, "", "-o json doc count "+name+" --owner user/ben"), `"documents": 0`)
 		wantText(t, sh.run(0, "", "search "+name+" espresso"), "embed all 3 snippets again")
 		for step, said := range []string{
 			sh.run(0, "", "collection update "+name+" --embedder local"),

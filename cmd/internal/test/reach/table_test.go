@@ -120,11 +120,11 @@ var uploadConditions = []condition{
 	{"file=:ben2 owner=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana owner=null", "ana:ben2", 0},
-	{"file=ben:ben2 owner=ana", "ben2", warns},
+	{"file=ben:ben2 owner=ana", none, mayRefuse},
 	{"file=ben:ben2 owner=ana force_owner=true", "ana:ben2", warns},
 	{"file=ben:ben2 as=ana", "ana:ben2", warns},
 	{"file=ben:ben2 as=ana force_owner=null", "ana:ben2", warns},
-	{"file=ben:ben2 as=ana force_owner=false", "ben2", warns},
+	{"file=ben:ben2 as=ana force_owner=false", none, mayRefuse},
 	{"file=ben:ben2 as=ana owner_field=author", "ben2", 0},
 	{"file=ben:ben2 owner=ana owner_field=author", "ben2", 0},
 
@@ -146,7 +146,7 @@ var uploadConditions = []condition{
 	{"file=ben:ben2 force_owner=true", none, mayRefuse},
 	{"file=ben:ben2 owner= force_owner=true", none, mayRefuse},
 	{"file=ben:ben2 as=", none, mayRefuse},
-	{"file=ben:ben2 owner=ana froce_owner=true", "ben2", misspelt},
+	{"file=ben:ben2 owner=ana froce_owner=true", none, mayRefuse},
 }
 
 const (
