@@ -4,6 +4,8 @@ import (
 	"net/http"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -14,15 +16,43 @@ func applyBatch(c *call) (*reply, error) {
 	if err := c.decode(&in, writeLists...); err != nil {
 		return nil, err
 	}
-	result, err := c.write.Batch(c.ctx(), in.Operations)
+	operations, err := in.operations()
 	if err != nil {
 		return nil, err
 	}
-	return &reply{status: http.StatusOK, body: renderBatch(result, in.Operations)}, nil
+	result, err := c.write.Batch(c.ctx(), operations)
+	if err != nil {
+		return nil, err
+	}
+	return &reply{status: http.StatusOK, body: renderBatch(result, operations)}, nil
 }
 
 type batchBody struct {
-	Operations []write.OperationBody `json:"operations"`
+	Operations []struct {
+		write.OperationBody
+		Owner      jsonbody.Optional[*wire.Owner] `json:"owner"`
+		IfRevision jsonbody.Optional[uint64]      `json:"if_revision"`
+	} `json:"operations"`
+}
+
+// operations returns the operations of the body. It refuses null for a condition, except in a put, where a null owner
+// is a record's.
+func (b *batchBody) operations() ([]write.OperationBody, error) {
+	operations := make([]write.OperationBody, len(b.Operations))
+	for i := range b.Operations {
+		given := &b.Operations[i]
+		switch {
+		case given.Op == wire.OpPutDoc:
+		case given.Owner.IsNull:
+			return nil, write.InOperation(i, apierr.Null("owner"))
+		case given.IfRevision.IsNull:
+			return nil, write.InOperation(i, apierr.Null("if_revision"))
+		}
+		operations[i] = given.OperationBody
+		operations[i].Owner = given.Owner.Value
+		operations[i].IfRevision = given.IfRevision.Value
+	}
+	return operations, nil
 }
 
 // renderBatch renders the results of a batch. The names come from the request; a replayed request has the

@@ -122,7 +122,11 @@ func forgetFacts(c *call) (_ *reply, err error) {
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
 	}
-	in.Owner, err = c.ownerOfFacts(in.Owner)
+	owner, err := limitingOwner(in.Owner)
+	if err != nil {
+		return nil, err
+	}
+	in.Owner, err = c.ownerOfFacts(owner)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -146,6 +147,10 @@ func patchDocuments(c *call) (*reply, error) {
 	q, err := c.filter()
 	if err != nil {
 		return nil, err
+	}
+	filter := strings.TrimSpace(c.params.Get(wire.ParamFilter))
+	if c.params.Has(wire.ParamFilter) && (filter == "" || filter == "null") { // probably an unset variable in the client
+		return nil, apierr.Param(wire.ParamFilter, "is null or empty: give it a value, or {} for all documents")
 	}
 	if !c.selects(q) {
 		return nil, apierr.Param(wire.ParamFilter,

@@ -468,6 +468,8 @@ func (d *describer) schemaOf(typ reflect.Type) object {
 		return object{"type": "string", "format": "date-time"}
 	case reflect.TypeFor[json.RawMessage]():
 		return object{"type": "object", "additionalProperties": true}
+	case reflect.TypeFor[wire.OwnerCondition]():
+		return d.schemaOf(reflect.TypeFor[wire.Owner]())
 	case reflect.TypeFor[wire.Content]():
 		return object{"oneOf": []object{textSchema, {"type": "array", "items": textSchema}}}
 	}

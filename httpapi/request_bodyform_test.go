@@ -64,6 +64,47 @@ func TestBodyFormsRefuseUnclearSelections(t *testing.T) {
 	}
 }
 
+func TestWritesRefuseNullForACondition(t *testing.T) {
+	n := startWithLanguages(t)
+	const since, patch = "updated_since=2020-01-01T00:00:00Z", `{"metadata":{"x":1}}`
+	batch := func(fields string) string { return `{"operations":[{"id":"a",` + fields + `}]}` }
+	for _, c := range []struct{ method, path, body string }{
+		{"PATCH", notesPath + "/docs?filter=null&" + since, patch},
+		{"PATCH", notesPath + "/docs?filter=&" + since, patch},
+		{"POST", notesPath + "/patch?" + since, `{"filter":null,"metadata":{"x":1}}`},
+		{"POST", notesPath + "/forget", `{"ids":["a"],"owner":null}`},
+		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","owner":null`)},
+		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","if_revision":null`)},
+		{"POST", notesPath + "/batch", batch(`"op":"patch_doc","owner":null,"patch":` + patch)},
+		{"POST", "/v1/tokens", `{"role":"read","owner":null}`},
+		{"POST", "/v1/tokens", `{"role":"read","collections":null}`},
+		{"POST", "/v1/tokens", `{"role":"read","collections":[]}`},
+	} {
+		a := n.do(t, c.method, c.path, c.body)
+		if a.status/100 != 4 || !strings.Contains(a.problem(t).Detail, "is null") {
+			t.Errorf("%s %s %s: status %d: %s", c.method, c.path, c.body, a.status, a.body)
+		}
+	}
+}
+
+// Generated clients send null for each field that has no value.
+func TestReadsAndRecordsTakeNullAsAbsent(t *testing.T) {
+	n := startWithLanguages(t)
+	for _, c := range []struct{ path, body, absent string }{
+		{"/search", `{"text":"x","ids":null,"owners":null,"filter":null}`, `{"text":"x"}`},
+		{"/recall", `{"owner":null,"owners":null,"ids":null,"filter":null}`, `{}`},
+		{"/list", `{"owners":null,"filter":null}`, `{}`},
+		{"/count", `{"owners":null,"filter":null}`, `{}`},
+	} {
+		want, got := n.do(t, "POST", notesPath+c.path, c.absent), n.do(t, "POST", notesPath+c.path, c.body)
+		if got.status != 200 || strings.Count(string(got.body), `"id"`) != strings.Count(string(want.body), `"id"`) {
+			t.Errorf("%s %s: status %d: %s\nwant %s", c.path, c.body, got.status, got.body, want.body)
+		}
+	}
+	n.want(t, 200, nil, "POST", notesPath+"/batch",
+		`{"operations":[{"op":"put_doc","id":"d","owner":null,"if_revision":null,"doc":{"owner":null,"content":"x"}}]}`)
+}
+
 func TestBothFormsOfAWriteShareAnIdempotencyKey(t *testing.T) {
 	n := startWithLanguages(t)
 	english := "/docs?filter=" + url.QueryEscape(`{"lang":"en"}`)

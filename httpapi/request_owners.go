@@ -47,6 +47,15 @@ func (c *call) checkOwner(field string, given wire.Owner) (snippet.Owner, error)
 	return owner, c.allowOwner(owner)
 }
 
+// limitingOwner returns the owner to which the body of a write limits itself, or nil if the field is absent.
+func limitingOwner(given wire.OwnerCondition) (*wire.Owner, error) {
+	owner, isPresent := given.(*wire.Owner)
+	if isPresent && owner == nil {
+		return nil, apierr.Null("owner")
+	}
+	return owner, nil
+}
+
 // setOwners applies the field owners of a body form.
 func (c *call) setOwners(given []wire.Owner) error {
 	owners, err := c.checkOwners(given, c.params.Has(wire.ParamOwnerType) || c.params.Has(wire.ParamOwnerID))
@@ -64,19 +73,21 @@ func (c *call) setOwners(given []wire.Owner) error {
 
 // setOwnersOfRecall checks whose facts a recall asks for. Afterwards in.Owners is nil, or has several owners in order.
 func (c *call) setOwnersOfRecall(in *wire.RecallInput) error {
-	owners, err := c.checkOwners(in.Owners, in.Owner != nil)
+	named, _ := in.Owner.(*wire.Owner) // a read takes null as absent
+	owners, err := c.checkOwners(in.Owners.Items(), named != nil)
 	if err != nil {
 		return err
 	}
 	in.Owners = nil
 	switch len(owners) {
 	case 0:
-		in.Owner, err = c.ownerOfFacts(in.Owner)
+		in.Owner, err = c.ownerOfFacts(named)
 	case 1:
 		in.Owner = renderOwner(owners[0])
 	default:
+		in.Owners = new(wire.Only[wire.Owner])
 		for _, owner := range owners {
-			in.Owners = append(in.Owners, *renderOwner(owner))
+			*in.Owners = append(*in.Owners, *renderOwner(owner))
 		}
 	}
 	return err

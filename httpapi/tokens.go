@@ -29,11 +29,17 @@ const (
 // createToken makes a token. The response is the only place where its secret ever is, so the
 // request can't be replayed: if the response is lost, make another token.
 func createToken(c *call) (*reply, error) {
-	var in wire.TokenInput
+	var in struct {
+		wire.TokenInput
+		Collections jsonbody.Optional[[]string] `json:"collections"`
+	}
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	t, err := c.newToken(&in)
+	if in.Collections.Present && len(in.Collections.Value) == 0 {
+		return nil, apierr.Field("collections", "is null or empty: name a collection, or leave it out for all collections")
+	}
+	t, err := c.newToken(&in.TokenInput, in.Collections.Value)
 	if err != nil {
 		return nil, err
 	}
@@ -53,20 +59,24 @@ func createToken(c *call) (*reply, error) {
 }
 
 // newToken checks the input and returns the token without its hash.
-func (c *call) newToken(in *wire.TokenInput) (*command.Token, error) {
+func (c *call) newToken(in *wire.TokenInput, collections []string) (*command.Token, error) {
+	owner, err := limitingOwner(in.Owner)
+	if err != nil {
+		return nil, err
+	}
 	role, known := tokenRoles[in.Role]
 	if !known {
 		return nil, apierr.Field("role", "must be read, write or admin, not %.40q", in.Role)
 	}
-	if role == roleAdmin && (len(in.Collections) > 0 || in.Owner != nil) {
+	if role == roleAdmin && (len(collections) > 0 || owner != nil) {
 		return nil, apierr.Field("role",
 			"admin may do everything: leave out collections and owner, or choose another role")
 	}
-	if len(in.Collections) > maxTokenCollections {
+	if len(collections) > maxTokenCollections {
 		return nil, apierr.Field("collections",
 			"may have %d items; without any, the token is for all collections", maxTokenCollections)
 	}
-	for _, name := range in.Collections {
+	for _, name := range collections {
 		if err := snippet.ValidateName("collections", name); err != nil {
 			return nil, err
 		}
@@ -75,12 +85,12 @@ func (c *call) newToken(in *wire.TokenInput) (*command.Token, error) {
 	t := &command.Token{
 		Id:          strings.ToLower(rand.Text()[:tokenIDLength]),
 		Role:        in.Role,
-		Collections: in.Collections,
+		Collections: collections,
 		CreatedMs:   now.UnixMilli(),
 	}
-	if in.Owner != nil {
-		var err error
-		if t.Owner, err = c.write.Build.Owner(in.Owner); err != nil {
+	if owner != nil {
+		t.Owner, err = c.write.Build.Owner(owner)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -47,7 +47,7 @@ again. A program that keeps a copy must then discard it, as it must before a run
 		if embeddings {
 			opts = append(opts, client.WithEmbeddings(client.AsNumbers))
 		}
-		feed.Owner = owner.one()
+		feed.Owner = owner.one().OrAny()
 		cursor := feed.Cursor
 		var responded bool
 		defer func() {

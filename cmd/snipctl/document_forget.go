@@ -30,7 +30,7 @@ If "doc delete" has deleted a fact already, this deletes the former versions tha
 	}
 	owner.addByID(cmd)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		result, _, err := cl.Forget(ctx, args[0], wire.ForgetInput{IDs: args[1:], Owner: owner.one()})
+		result, _, err := cl.Forget(ctx, args[0], wire.ForgetInput{IDs: args[1:], Owner: owner.one().OrAny()})
 		if err != nil {
 			return err
 		}
@@ -81,7 +81,7 @@ func (a *app) noteFormerVersions(ctx context.Context, cl *client.Client, facts d
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
-	for _, group := range remote.FiltersOf(facts.keys) {
+	for _, group := range remote.GroupByOwner(facts.keys) {
 		ids, err := withFormerVersions(ctx, cl, facts.collection, group)
 		if err != nil {
 			facts.incomplete = true
@@ -100,11 +100,11 @@ func (a *app) noteFormerVersions(ctx context.Context, cl *client.Client, facts d
 
 // withFormerVersions returns the ids of one owner's deleted facts to which a former version still links.
 func withFormerVersions(
-	ctx context.Context, cl *client.Client, collection string, deleted client.Filter,
+	ctx context.Context, cl *client.Client, collection string, deleted remote.OwnedIDs,
 ) (ids []string, err error) {
 	list, _ := json.Marshal(deleted.IDs) // can't fail for strings
 	query := client.ListQuery{Limit: snippet.MaxPage}
-	query.Owner = deleted.Owner
+	query.Owner = deleted.Owner.OrAny()
 	query.Match = fmt.Sprintf(`{"_snipdb_replaced_by":{"$in":%s}}`, list)
 	for more := true; more; more = query.Cursor != "" {
 		page, _, err := cl.ListDocuments(ctx, collection, query, remote.Linearizable)

@@ -72,13 +72,16 @@ func (f *filterFlags) hasConditions() bool {
 }
 
 func (f *filterFlags) filter() client.Filter {
-	f.Owner = f.owner.one()
+	f.Owner = f.owner.one().OrAny()
 	return f.Filter
 }
 
 // withOwners is like the method filter, but also applies the flag --owners.
-func (f *filterFlags) withOwners(cmd *cobra.Command) (_ client.Filter, err error) {
-	f.Owners, err = ownersOf(cmd)
+func (f *filterFlags) withOwners(cmd *cobra.Command) (client.Filter, error) {
+	owners, err := ownersOf(cmd)
+	if owners != nil {
+		f.Owners = client.Only(owners)
+	}
 	return f.filter(), err
 }
 

@@ -120,7 +120,7 @@ func (a *app) collectionUsage() *cobra.Command {
 	cmd.Flags().Var(&owner, "owner", "only this owner, as TYPE/ID")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		all := wire.UsageList{Items: []wire.Usage{}}
-		q := client.UsageQuery{Owner: owner.one()}
+		q := client.UsageQuery{Owner: owner.one().OrAny()}
 		for {
 			page, _, err := cl.ListUsage(ctx, args[0], q, read.options()...)
 			if err != nil {

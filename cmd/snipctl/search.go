@@ -93,7 +93,9 @@ it may be unrelated, or the answer in other words.`,
 		if err != nil {
 			return err
 		}
-		in.Owners = append(listed, owners.ownerFlag...)
+		if named := append(listed, owners.ownerFlag...); named != nil {
+			in.Owners = client.Only(named)
+		}
 		in.Filter = json.RawMessage(filter)
 		if f.Changed("min-similarity") {
 			in.MinSimilarity = &leastSimilarity
@@ -121,7 +123,7 @@ it may be unrelated, or the answer in other words.`,
 		case len(found.Hits) == 0:
 			fmt.Fprintln(a.stderr, "no hits")
 		case terminal(a.stdout) && !cmd.Flags().Changed("output"):
-			page := hitPage{columns: terminalWidth(a.stdout), colors: a.colors(), owners: len(in.Owners) != 1}
+			page := hitPage{columns: terminalWidth(a.stdout), colors: a.colors(), owners: len(in.Owners.Items()) != 1}
 			page.former = former
 			err = page.render(a.stdout, found.Hits)
 		default:
@@ -236,10 +238,10 @@ func whyNoHits(
 	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, found *wire.SearchResult,
 	opts []client.ReadOption,
 ) (reasons []string) {
-	if len(in.Filter) > 0 && len(in.Owners) < 2 && found.Warning == "" {
+	if len(in.Filter) > 0 && len(in.Owners.Items()) < 2 && found.Warning == "" {
 		query := client.ListQuery{Filter: client.Filter{Match: string(in.Filter)}, Limit: 1}
-		if len(in.Owners) == 1 {
-			query.Owner = &in.Owners[0]
+		if len(in.Owners.Items()) == 1 {
+			query.Owner = &in.Owners.Items()[0]
 		}
 		if page, _, err := cl.ListDocuments(ctx, collection, query, opts...); err == nil && len(page.Items) == 0 {
 			return []string{"the filter matches no document"}
@@ -318,7 +320,7 @@ func needsOwners(
 	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, found *wire.SearchResult,
 	opts []client.ReadOption,
 ) bool {
-	if len(in.Owners) == 1 || !slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Owner != nil }) {
+	if len(in.Owners.Items()) == 1 || !slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Owner != nil }) {
 		return false
 	}
 	if len(found.MissingShards) > 0 { // the collection's settings can't be read

@@ -19,9 +19,10 @@ func (a *app) tokenCommand() *cobra.Command {
 
 func (a *app) tokenCreate() *cobra.Command {
 	var (
-		in      wire.TokenInput
-		owner   ownerFlag
-		expires time.Duration
+		in          wire.TokenInput
+		collections []string
+		owner       ownerFlag
+		expires     time.Duration
 	)
 	cmd := &cobra.Command{
 		Use:   "create",
@@ -35,7 +36,7 @@ Once there is a token, every request needs one, so create one for an administrat
 token with an owner only sees and changes the documents of that owner.`,
 	}
 	cmd.Flags().StringVar(&in.Role, "role", "", "read, write or admin")
-	cmd.Flags().StringSliceVar(&in.Collections, "collection", nil, "only for this collection; repeatable")
+	cmd.Flags().StringSliceVar(&collections, "collection", nil, "only for this collection; repeatable")
 	cmd.Flags().Var(&owner, "owner", "only for the documents of this owner, as TYPE/ID")
 	cmd.Flags().DurationVar(&expires, "expires", 0, "how long the token works (default: until it is revoked)")
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, _ []string) error {
@@ -45,10 +46,13 @@ token with an owner only sees and changes the documents of that owner.`,
 		if expires < 0 {
 			return usagef("--expires must be above 0, not %s", expires)
 		}
-		if len(in.Collections) == 0 && cmd.Flags().Changed("collection") {
+		if len(collections) == 0 && cmd.Flags().Changed("collection") {
 			a.warn("--collection is empty, so the token is for all collections")
 		}
-		in.Owner = owner.one()
+		if len(collections) > 0 {
+			in.Collections = client.Only(collections)
+		}
+		in.Owner = owner.one().OrAny()
 		if expires > 0 {
 			in.ExpiresIn = expires.String()
 		}

@@ -166,7 +166,10 @@ func checkRaised(t *testing.T, want map[string]string, err error) {
 // makeCall translates a call of a case to the Go client.
 func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 	t.Helper()
-	ctx, filter := t.Context(), Filter{Match: string(a.Where), IDs: a.IDs}
+	ctx, filter := t.Context(), Filter{Match: string(a.Where)}
+	if a.IDs != nil {
+		filter.IDs = Only(a.IDs)
+	}
 	switch call {
 	case "put":
 		in := content(a.Content)

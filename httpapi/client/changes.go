@@ -18,8 +18,8 @@ const followWait = 20 * time.Second
 type ChangesQuery struct {
 	// Cursor is the cursor of the previous page. Without one, the feed begins with all documents.
 	Cursor string
-	// Owner selects the changes of one owner; nil means all. It must be the same for all pages.
-	Owner *wire.Owner
+	// Owner selects the changes of one owner. It must be the same for all pages.
+	Owner wire.OwnerCondition
 	// Limit is the maximum number of changes, 0 for the node's default.
 	Limit int
 	// MaxWait is how long to wait if there is no change. It is added to Options.Timeout and Options.AttemptTimeout.
@@ -47,8 +47,8 @@ func (c *Client) ListChanges(
 type FeedOptions struct {
 	// Cursor is the cursor of the last event that an earlier run has processed.
 	Cursor string
-	// Owner selects the changes of one owner; nil means all. It must be the same as when the cursor was made.
-	Owner *wire.Owner
+	// Owner selects the changes of one owner. It must be the same as when the cursor was made.
+	Owner wire.OwnerCondition
 	// Follow waits for further changes after the consumer has caught up, until the context ends.
 	Follow bool
 	// PageSize is the maximum number of changes in a request, 0 for the node's default.

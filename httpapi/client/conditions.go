@@ -10,36 +10,36 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Only turns a nil list of ids or owners into an empty list, so that a selection without entries matches nothing
-// instead of everything:
+// Only makes a list of ids, owners or collections that limits a call:
 //
 //	db.DeleteDocuments(ctx, "notes", client.Filter{IDs: client.Only(ticked), Owner: &user})
 //	db.Search(ctx, "notes", wire.SearchInput{Text: text, Owners: client.Only(teams)})
 //
-// A slice to which nothing was appended is nil, and a nil list doesn't restrict a call. Without Only, the calls above
-// would then delete all of the user's documents, and search everybody's. A call with an empty, non-nil list sends no
-// request and returns an empty result. There is one exception: a read with both OwnedBy and an empty list of owners
-// reads the documents of the owner in OwnedBy.
-func Only[T string | wire.Owner](list []T) []T {
+// A list that is nil or empty matches nothing, so the call sends no request and returns an empty result. There is one
+// exception: a read with both OwnedBy and an empty list of owners reads the documents of the owner in OwnedBy.
+func Only[T string | wire.Owner](list []T) *wire.Only[T] {
 	if list == nil {
-		return []T{}
+		list = []T{} // nil would be encoded as null
 	}
-	return list
+	return (*wire.Only[T])(&list)
 }
 
 // isEmptyList reports whether a list was given, and has no entries.
-func isEmptyList[T any](list []T) bool { return list != nil && len(list) == 0 }
+func isEmptyList[T string | wire.Owner](list *wire.Only[T]) bool {
+	return list != nil && len(*list) == 0
+}
 
 // ownersBeside returns the list of owners that a read should send. That is normally owners itself. If the call has the
 // option OwnedBy, an empty list becomes nil, and a non-empty list is an error.
-func (cfg *callConfig) ownersBeside(owners []wire.Owner) ([]wire.Owner, error) {
+func (cfg *callConfig) ownersBeside(owners *wire.Only[wire.Owner]) (*wire.Only[wire.Owner], error) {
 	switch {
 	case cfg.owner == nil:
 		return owners, nil
-	case len(owners) > 0:
+	case len(owners.Items()) > 0:
 		return nil, errors.New("client: a read takes either OwnedBy or Owners")
 	}
-	return nil, nil
+	_, err := cfg.ownerOr(nil)
+	return nil, err
 }
 
 // errOwners refuses Filter.Owners in a deletion, a patch or an export.
@@ -69,7 +69,7 @@ func readMatching[T any](
 		r.method = http.MethodPost
 		r.query.Del(wire.ParamID)
 		r.query.Del(wire.ParamFilter)
-		body := wire.SelectionInput{IDs: f.IDs, Filter: json.RawMessage(f.Match), Owners: owners}
+		body := wire.SelectionInput{IDs: f.IDs.Items(), Filter: json.RawMessage(f.Match), Owners: *owners}
 		if err := r.encode(body); err != nil {
 			return nil, Meta{}, err
 		}

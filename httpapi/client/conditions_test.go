@@ -38,7 +38,7 @@ func TestAnEmptyListSendsNoRequest(t *testing.T) {
 			}
 		}
 	}
-	if err := errorOf(cl.Forget(ctx, "c", wire.ForgetInput{IDs: noIDs.IDs})); err != nil {
+	if err := errorOf(cl.Forget(ctx, "c", wire.ForgetInput{IDs: nil})); err != nil {
 		t.Errorf("Forget: %v", err)
 	}
 	if sent := c.requests(); len(sent) > 0 {
@@ -46,11 +46,62 @@ func TestAnEmptyListSendsNoRequest(t *testing.T) {
 	}
 }
 
+func TestANilOwnerIsRefused(t *testing.T) {
+	c := newFakeCluster(t, 1)
+	cl, ctx := c.client(nil), t.Context()
+	var nobody *wire.Owner
+	f := Filter{Owner: nobody, Match: `{"a":1}`}
+	_, exportErr := cl.Export(ctx, "c", io.Discard, ExportQuery{Filter: f})
+	calls := map[string]error{
+		"Filter in a list":     errorOf(cl.ListDocuments(ctx, "c", ListQuery{Filter: f})),
+		"Filter in a count":    errorOf(cl.CountDocuments(ctx, "c", f, "")),
+		"Filter in a deletion": errorOf(cl.DeleteMatching(ctx, "c", f)),
+		"Filter in a patch":    errorOf(cl.PatchMatching(ctx, "c", f, wire.MetadataPatch{})),
+		"Filter in an export":  exportErr,
+		"Recall":               errorOf(cl.Recall(ctx, "c", wire.RecallInput{Owner: nobody})),
+		"Forget":               errorOf(cl.Forget(ctx, "c", wire.ForgetInput{Owner: nobody, IDs: []string{"d"}})),
+		"ListChanges":          errorOf(cl.ListChanges(ctx, "c", ChangesQuery{Owner: nobody})),
+		"ListUsage":            errorOf(cl.ListUsage(ctx, "c", UsageQuery{Owner: nobody})),
+		"ImportFile":           errorOf(cl.ImportFile(ctx, "c", File{Name: "a.md", Owner: nobody})),
+		"CreateToken":          errorOf(cl.CreateToken(ctx, wire.TokenInput{Role: "read", Owner: nobody})),
+		"UpdateOwnedDocument":  errorOf(cl.UpdateOwnedDocument(ctx, "c", nobody, "d", nil)),
+	}
+	for _, err := range cl.Changes(ctx, "c", FeedOptions{Owner: nobody}) {
+		calls["Changes"] = err
+	}
+	deletion := []wire.Operation{{Op: wire.OpDeleteDoc, ID: "d"}}
+	for name, by := range map[string]CallOption{"nil": OwnedBy(nil), "a nil pointer": OwnedBy(nobody)} {
+		_, calls["DeleteDocument by "+name] = cl.DeleteDocument(ctx, "c", "d", by)
+		calls["GetDocument by "+name] = errorOf(cl.GetDocument(ctx, "c", "d", by))
+		calls["PutDocument by "+name] = errorOf(cl.PutDocument(ctx, "c", "d", wire.DocumentInput{}, by))
+		calls["Search by "+name] = errorOf(cl.Search(ctx, "c", wire.SearchInput{Text: "a"}, by))
+		calls["Recall by "+name] = errorOf(cl.Recall(ctx, "c", wire.RecallInput{}, by))
+		calls["Batch by "+name] = errorOf(cl.Batch(ctx, "c", deletion, by))
+	}
+	for name, err := range calls {
+		if !errors.Is(err, errNilOwner) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if sent := c.requests(); len(sent) > 0 {
+		t.Errorf("sent %+v", sent)
+	}
+}
+
+func TestADocumentInABatchCantOverruleOwnedBy(t *testing.T) {
+	c := newFakeCluster(t, 1)
+	put := wire.Operation{Op: wire.OpPutDoc, ID: "d", Doc: &wire.DocumentInput{Owner: &wire.Owner{Type: "u", ID: "ana"}}}
+	err := errorOf(c.client(nil).Batch(t.Context(), "c", []wire.Operation{put}, OwnedBy(&wire.Owner{Type: "u", ID: "ben"})))
+	if sent := c.requests(); err == nil || len(sent) > 0 {
+		t.Errorf("error %v after %+v", err, sent)
+	}
+}
+
 // An empty list must survive JSON encoding, because some programs encode the types of package wire without this client.
 func TestEmptyListsAreEncoded(t *testing.T) {
 	for _, in := range []any{
-		wire.SearchInput{IDs: []string{}}, wire.SearchInput{Owners: []wire.Owner{}},
-		wire.RecallInput{IDs: []string{}}, wire.SelectionInput{IDs: []string{}},
+		wire.SearchInput{IDs: Only[string](nil)}, wire.SearchInput{Owners: Only[wire.Owner](nil)},
+		wire.RecallInput{IDs: Only[string](nil)}, wire.SelectionInput{IDs: []string{}},
 	} {
 		if text, err := json.Marshal(in); err != nil || !strings.Contains(string(text), "[]") {
 			t.Errorf("%T is %s, %v", in, text, err)
@@ -64,7 +115,7 @@ func TestOwnersAreNotDroppedForAnOlderNode(t *testing.T) {
 		writeProblem(w, wire.CodeRouteNotFound, "", 0, "")
 		return true
 	})
-	f := Filter{Owners: []wire.Owner{{Type: "t", ID: "o"}}, Match: `{"a":1}`}
+	f := Filter{Owners: Only([]wire.Owner{{Type: "t", ID: "o"}}), Match: `{"a":1}`}
 	_, _, err := c.client(nil).ListDocuments(t.Context(), "c", ListQuery{Filter: f})
 	sent := c.requests()
 	if err == nil || len(sent) != 1 || sent[0].body != `{"filter":{"a":1},"owners":[{"type":"t","id":"o"}]}` {

@@ -56,18 +56,17 @@ func (c *Client) GetDocument(ctx context.Context, coll, id string, opts ...ReadO
 	return read[wire.Document](ctx, c, docPath(coll, id), nil, opts)
 }
 
-// Filter selects documents. They must match all fields that are set. A nil list is not set, whereas an empty list
-// matches nothing: see Only.
+// Filter selects documents. They must match all fields that are set.
 type Filter struct {
 	// IDs selects up to 1,000 documents for ListDocuments, which returns them in this order, or for DeleteDocuments. It
 	// can't be combined with other fields, except Owner or Owners. If the collection has ids per owner and neither
 	// Owner nor Owners is set, a listing returns every owner's documents with these ids, but a deletion deletes only
 	// ownerless documents.
-	IDs []string
+	IDs *wire.Only[string]
 	// Owner selects the documents of one owner.
-	Owner *wire.Owner
+	Owner wire.OwnerCondition
 	// Owners selects the documents of up to 1,000 owners, in place of Owner. Only lists and counts take it.
-	Owners []wire.Owner
+	Owners *wire.Only[wire.Owner]
 	// Match is a JSON filter on metadata, as in a search: {"year":{"$gte":2020}}.
 	Match string
 	// Metadata selects documents by exact values of metadata fields.
@@ -82,10 +81,10 @@ type Filter struct {
 // values returns the query parameters, which can express neither Owners nor an empty list: see conditions.go.
 func (f Filter) values() url.Values {
 	v := url.Values{}
-	if len(f.IDs) > 0 {
-		v[wire.ParamID] = f.IDs
+	if ids := f.IDs.Items(); len(ids) > 0 {
+		v[wire.ParamID] = ids
 	}
-	setOwner(v, f.Owner)
+	setOwner(v, ownerIn(f.Owner))
 	if f.Match != "" {
 		v.Set(wire.ParamFilter, f.Match)
 	}
@@ -123,8 +122,7 @@ type ListQuery struct {
 	// WithSnippets includes the snippets, and with the option WithEmbeddings their
 	// vectors. Pages are then also limited to a few MiB.
 	WithSnippets bool
-	// WithSavedAt includes each document's RenewedAt and SavedAt, so that you can write a copy with the same times. A
-	// cluster below format level 10 refuses this option.
+	// WithSavedAt includes each document's RenewedAt and SavedAt, so that you can write a copy with the same times.
 	WithSavedAt bool
 	// Partial leaves out the shards that are down, instead of failing. The page's MissingShards names them.
 	Partial bool
@@ -178,7 +176,6 @@ func (c *Client) DeleteDocument(ctx context.Context, coll, id string, opts ...Wr
 
 // DeleteDocuments deletes the documents that match the filter, up to a limit per
 // call: call it again while the result has More set, or use DeleteMatching. An empty filter is an error.
-// Pass a selection of ids through Only: with nil IDs and an owner, all documents of that owner match.
 func (c *Client) DeleteDocuments(
 	ctx context.Context, coll string, f Filter, opts ...WriteOption,
 ) (*wire.DeleteDocumentsResult, Meta, error) {
@@ -339,7 +336,7 @@ func (c *Client) DeleteCollection(ctx context.Context, coll string, opts ...Writ
 }
 
 // Search finds snippets by text, by vector or by both. Set in.WithEmbeddings to get
-// the vectors of the hits. Pass in.Owners and in.IDs through Only if they may be nil.
+// the vectors of the hits.
 func (c *Client) Search(
 	ctx context.Context, coll string, in wire.SearchInput, opts ...ReadOption,
 ) (_ *wire.SearchResult, _ Meta, err error) {
@@ -355,7 +352,7 @@ func (c *Client) Search(
 		return &wire.SearchResult{Hits: []wire.Hit{}, Exact: true}, Meta{}, nil
 	}
 	if cfg.owner != nil {
-		in.Owners = []wire.Owner{*cfg.owner}
+		in.Owners = &wire.Only[wire.Owner]{*cfg.owner}
 	}
 	r := &request{
 		method: http.MethodPost,

@@ -24,8 +24,7 @@ type ExportQuery struct {
 	AfterOwner wire.Owner
 	// Partial leaves out the shards that are down, instead of failing. The summary names them.
 	Partial bool
-	// WithSavedAt adds saved_at to the lines of documents that have changed since their text was written. A cluster
-	// below format level 10 refuses this option, and also refuses to import lines that have saved_at.
+	// WithSavedAt adds saved_at to the lines of documents that have changed since their text was written.
 	WithSavedAt bool
 }
 

@@ -22,8 +22,7 @@ func (c *Client) Remember(
 }
 
 // Recall searches the current facts, or lists them if in.Text is empty. If the text matches a former version of a fact,
-// Recall returns the current version instead. A collection that doesn't exist gives an empty result. Pass in.Owners and
-// in.IDs through Only if they may be nil.
+// Recall returns the current version instead. A collection that doesn't exist gives an empty result.
 func (c *Client) Recall(
 	ctx context.Context, coll string, in wire.RecallInput, opts ...ReadOption,
 ) (_ *wire.RecallResult, _ Meta, err error) {
@@ -31,7 +30,7 @@ func (c *Client) Recall(
 	if cfg.embeddings != "" {
 		return nil, Meta{}, errors.New("client: Recall does not take WithEmbeddings")
 	}
-	in.Owner, err = cfg.ownerOr(in.Owner)
+	in.Owner, err = cfg.conditionOr(in.Owner)
 	if err != nil {
 		return nil, Meta{}, err
 	}
@@ -63,7 +62,7 @@ func (c *Client) Recall(
 func (c *Client) Forget(
 	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
 ) (*wire.ForgetResult, Meta, error) {
-	if isEmptyList(in.IDs) {
+	if len(in.IDs) == 0 {
 		return &wire.ForgetResult{Forgotten: []string{}}, Meta{}, nil
 	}
 	return postDivisible[wire.ForgetResult](ctx, c, path("collections", coll, "forget"), in, opts)

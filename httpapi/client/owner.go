@@ -1,7 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -9,37 +11,64 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// OwnedBy limits a call to the documents of an owner. A call by id then addresses that owner's document, as do the
-// operations of a Batch that name no owner. nil has no effect, so the Owner of a hit or a change can be passed as it
-// is.
+// OwnedBy limits a call to the documents of an owner, which is a *wire.Owner. A call by id then addresses that owner's
+// document, as do the operations of a Batch that name no owner. A document or a file that names another owner is
+// refused, and so is a call with a nil owner.
 //
-// In a collection with ids per owner, a call by id without an owner addresses the ownerless document, unless the token
-// is for one owner. In other collections the option is not needed, and a document of another owner is not found.
-// Nodes of releases without ids per owner refuse the option in calls by id.
-func OwnedBy(owner *wire.Owner) CallOption {
-	return callOption(func(cfg *callConfig) { cfg.owner = owner })
+// In a collection with ids per owner, a call by id without this option addresses the ownerless document, unless the
+// token is for one owner. In other collections it addresses the document with that id, whoever owns it.
+func OwnedBy(owner wire.OwnerCondition) CallOption {
+	if owner == nil {
+		owner = &wire.Owner{}
+	}
+	return callOption(func(cfg *callConfig) { cfg.owner = ownerIn(owner) })
 }
 
-// ownerOr returns the owner of a call whose arguments may name one as well. Two different owners are an error.
+var errNilOwner = errors.New("client: the owner is nil or empty: name an owner, or leave it out for all owners; " +
+	"if nil is to mean all owners, pass owner.OrAny()")
+
+// ownerIn returns the owner of a condition, or nil if the condition sets no limit. A nil pointer becomes the empty
+// owner, which ownerOr refuses before the request is sent.
+func ownerIn(condition wire.OwnerCondition) *wire.Owner {
+	owner, isPointer := condition.(*wire.Owner)
+	if isPointer && owner == nil {
+		return &wire.Owner{}
+	}
+	return owner
+}
+
+// ownerOr returns the owner of a call whose arguments may name one as well. Two different owners are an error, and so
+// is an empty one.
 func (cfg *callConfig) ownerOr(named *wire.Owner) (*wire.Owner, error) {
+	owner := cmp.Or(cfg.owner, named)
 	switch {
-	case cfg.owner == nil:
-		return named, nil
-	case named != nil && *named != *cfg.owner:
+	case owner != nil && *owner == wire.Owner{}:
+		return nil, errNilOwner
+	case named != nil && *named != *owner:
 		return nil, fmt.Errorf("client: the call names the owner %q, but has the option OwnedBy %q",
-			named.Type+"/"+named.ID, cfg.owner.Type+"/"+cfg.owner.ID)
+			named.Type+"/"+named.ID, owner.Type+"/"+owner.ID)
 	}
-	return cfg.owner, nil
+	return owner, nil
 }
 
-// addOwner adds the owner of OwnedBy to the query parameters.
-func (cfg *callConfig) addOwner(q url.Values) error {
-	if q.Has(wire.ParamOwnerType) {
-		_, err := cfg.ownerOr(&wire.Owner{Type: q.Get(wire.ParamOwnerType), ID: q.Get(wire.ParamOwnerID)})
-		return err
+// conditionOr is ownerOr for a field of a request's body. The result is a valid *wire.Owner, or nil.
+func (cfg *callConfig) conditionOr(named wire.OwnerCondition) (wire.OwnerCondition, error) {
+	owner, err := cfg.ownerOr(ownerIn(named))
+	if owner == nil {
+		return nil, err
 	}
-	setOwner(q, cfg.owner)
-	return nil
+	return owner, nil
+}
+
+// addOwner adds the owner of OwnedBy to the query parameters, which may name one already.
+func (cfg *callConfig) addOwner(q url.Values) error {
+	var named *wire.Owner
+	if q.Has(wire.ParamOwnerType) {
+		named = &wire.Owner{Type: q.Get(wire.ParamOwnerType), ID: q.Get(wire.ParamOwnerID)}
+	}
+	owner, err := cfg.ownerOr(named)
+	setOwner(q, owner)
+	return err
 }
 
 func setOwner(q url.Values, owner *wire.Owner) {
@@ -52,9 +81,6 @@ func setOwner(q url.Values, owner *wire.Owner) {
 // moveOwnerToBody returns the body of a write with the owner of OwnedBy in it, if that kind of body has owners. The
 // owner is then removed from cfg. The caller's values are not modified.
 func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
-	if cfg.owner == nil {
-		return body, nil
-	}
 	switch in := body.(type) {
 	case wire.DocumentInput:
 		in.Owner, err = cfg.ownerOr(in.Owner)
@@ -63,17 +89,13 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 		in.Owner, err = cfg.ownerOr(in.Owner)
 		body = in
 	case wire.ForgetInput:
-		in.Owner, err = cfg.ownerOr(in.Owner)
+		in.Owner, err = cfg.conditionOr(in.Owner)
+		body = in
+	case wire.TokenInput:
+		in.Owner, err = cfg.conditionOr(in.Owner)
 		body = in
 	case wire.BatchInput:
-		in.Operations = slices.Clone(in.Operations)
-		for i := range in.Operations {
-			op := &in.Operations[i]
-			namesOwner := op.Owner != nil || op.Doc != nil && op.Doc.Owner != nil
-			if op.ID != "" && !namesOwner { // an operation without an id is about the collection
-				op.Owner = cfg.owner
-			}
-		}
+		in.Operations, err = cfg.ownedOperations(in.Operations)
 		body = in
 	default:
 		return body, nil
@@ -82,10 +104,32 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 	return body, err
 }
 
+// ownedOperations returns the operations of a batch with the owner of OwnedBy. An operation's own Owner is the caller's
+// choice and stays, whereas the owner of its document is data, which must agree.
+func (cfg *callConfig) ownedOperations(operations []wire.Operation) (_ []wire.Operation, err error) {
+	if _, err := cfg.ownerOr(nil); err != nil || cfg.owner == nil {
+		return operations, err
+	}
+	operations = slices.Clone(operations)
+	for i := range operations {
+		switch op := &operations[i]; {
+		case op.Owner != nil:
+		case op.Doc != nil:
+			op.Owner, err = cfg.ownerOr(op.Doc.Owner)
+			if err != nil {
+				return nil, err
+			}
+		case op.ID != "": // an operation without an id is about the collection
+			op.Owner = cfg.owner
+		}
+	}
+	return operations, nil
+}
+
 // UsageQuery selects a page of a collection's usage.
 type UsageQuery struct {
-	// Owner selects one owner; nil means all.
-	Owner *wire.Owner
+	// Owner selects one owner.
+	Owner wire.OwnerCondition
 	// Limit is the maximum number of owners, 0 for the node's default.
 	Limit int
 	// Cursor is the NextCursor of the previous page.

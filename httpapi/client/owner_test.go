@@ -32,7 +32,7 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 		}
 	}
 	cl.GetDocument(ctx, "c", "d", by)
-	cl.GetDocument(ctx, "c", "d", OwnedBy(nil))
+	cl.GetDocument(ctx, "c", "d", OwnedBy((*wire.Owner)(nil).OrAny()))
 	cl.DeleteSnippet(ctx, "c", "d", 0, by)
 	cl.PutDocument(ctx, "c", "d", wire.DocumentInput{}, by, NoCreateCollection())
 	sent("GET docs/d?"+query, "GET docs/d? ", "DELETE docs/d/snippets/0?"+query,
@@ -59,7 +59,7 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	// Two different owners are a mistake, and nothing is sent.
 	_, _, putErr := cl.PutDocument(ctx, "c", "d", wire.DocumentInput{Owner: other}, by)
 	_, _, deleteErr := cl.DeleteOwner(ctx, "c", *other, by)
-	_, _, searchErr := cl.Search(ctx, "c", wire.SearchInput{Owners: []wire.Owner{*other}}, by)
+	_, _, searchErr := cl.Search(ctx, "c", wire.SearchInput{Owners: Only([]wire.Owner{*other})}, by)
 	if putErr == nil || deleteErr == nil || searchErr == nil {
 		t.Errorf("errors: %v, %v, %v", putErr, deleteErr, searchErr)
 	}

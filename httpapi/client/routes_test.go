@@ -52,10 +52,10 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 			return metaOnly(cl.PatchDocument(ctx, "c", "d", wire.DocumentPatch{Metadata: json.RawMessage(`{"a":null}`)}))
 		}},
 		{`GET /v1/collections/c/docs?id=b&id=a `, false, func() (Meta, error) {
-			return metaOnly(cl.ListDocuments(ctx, "c", ListQuery{Filter: Filter{IDs: []string{"b", "a"}}}))
+			return metaOnly(cl.ListDocuments(ctx, "c", ListQuery{Filter: Filter{IDs: Only([]string{"b", "a"})}}))
 		}},
 		{`DELETE /v1/collections/c/docs?id=b&id=a `, true, func() (Meta, error) {
-			return metaOnly(cl.DeleteDocuments(ctx, "c", Filter{IDs: []string{"b", "a"}}))
+			return metaOnly(cl.DeleteDocuments(ctx, "c", Filter{IDs: Only([]string{"b", "a"})}))
 		}},
 		{`PATCH /v1/collections/c/docs?filter=%7B%7D {"metadata":{"a":1}}`, true, func() (Meta, error) {
 			return metaOnly(cl.PatchDocuments(ctx, "c", Filter{Match: "{}"}, wire.MetadataPatch{Metadata: json.RawMessage(`{"a":1}`)}))
@@ -127,7 +127,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/collections/c/reembed {"embedder":"e"}`, true, func() (Meta, error) {
 			return metaOnly(cl.Reembed(ctx, "c", wire.ReembedInput{Embedder: new("e")}))
 		}},
-		{`POST /v1/collections/c/files?name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
+		{`POST /v1/collections/c/files?force_owner=true&name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
 			owner := &wire.Owner{Type: "agent", ID: "a1"}
 			return metaOnly(cl.ImportFile(ctx, "c", File{Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"}}))
 		}},

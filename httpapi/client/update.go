@@ -14,12 +14,13 @@ import (
 func (c *Client) UpdateDocument(
 	ctx context.Context, coll, id string, fn func(*wire.Document) (wire.DocumentPatch, error),
 ) (*wire.Document, Meta, error) {
-	return c.UpdateOwnedDocument(ctx, coll, nil, id, fn)
+	return c.UpdateOwnedDocument(ctx, coll, (*wire.Owner)(nil).OrAny(), id, fn)
 }
 
 // UpdateOwnedDocument is UpdateDocument for the document of an owner: see OwnedBy.
 func (c *Client) UpdateOwnedDocument(
-	ctx context.Context, coll string, owner *wire.Owner, id string, fn func(*wire.Document) (wire.DocumentPatch, error),
+	ctx context.Context, coll string, owner wire.OwnerCondition, id string,
+	fn func(*wire.Document) (wire.DocumentPatch, error),
 ) (*wire.Document, Meta, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.core.opts.Timeout)
 	defer cancel()

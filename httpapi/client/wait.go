@@ -149,7 +149,7 @@ func (w *vectorWait) addWritten(in, out any) bool {
 		for _, owned := range out.ByOwner {
 			w.add(owned.Owner, owned.IDs...)
 		}
-		if !w.write.query.Has(wire.ParamForceOwner) { // the file may have named other owners
+		if w.write.query.Has(wire.ParamOwnerField) { // the file has named the owners
 			owner = nil
 		}
 		if len(out.ByOwner) == 0 {
@@ -267,7 +267,7 @@ func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ err
 
 // read returns the documents of a portion, with their snippets.
 func (w *vectorWait) read(ctx context.Context, p *portion) (docs []wire.Document, _ error) {
-	query := ListQuery{Filter: Filter{Owner: p.owner, IDs: p.ids}, WithSnippets: true}
+	query := ListQuery{Filter: Filter{Owner: p.owner.OrAny(), IDs: Only(p.ids)}, WithSnippets: true}
 	for more := true; more; more = query.Cursor != "" {
 		page, _, err := w.client.ListDocuments(ctx, w.collection(), query, OnEndpoint(w.write.pin))
 		if err != nil {

@@ -70,11 +70,11 @@ type RecallInput struct {
 	// Text is a question, without search operators. If it is absent, the facts are listed, most recently changed first.
 	Text string `json:"text,omitempty"`
 	// IDs lists these documents, up to 1,000. It can't be combined with text, limit or cursor.
-	IDs []string `json:"ids,omitzero"`
+	IDs *Only[string] `json:"ids,omitzero"`
 	// Owner limits the result to one owner's facts. With a token for one owner, it defaults to that owner.
-	Owner *Owner `json:"owner,omitempty"`
+	Owner OwnerCondition `json:"owner,omitempty"`
 	// Owners limits the result to the facts of 1 to 1,000 owners. It can't be combined with owner.
-	Owners []Owner `json:"owners,omitzero"`
+	Owners *Only[Owner] `json:"owners,omitzero"`
 	// Tags limits the result to the facts that have all these tags.
 	Tags   []string        `json:"tags,omitempty"`
 	Filter json.RawMessage `json:"filter,omitempty"`
@@ -171,8 +171,8 @@ type ForgetInput struct {
 	// IDs has 1 to 1,000 ids. A current fact is deleted together with its former versions. The id of a former version
 	// deletes only that version, unless keep_permanent has suspended it: then its own former versions are deleted too.
 	IDs []string `json:"ids"`
-	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner.
-	Owner *Owner `json:"owner,omitempty"`
+	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner. A node refuses null.
+	Owner OwnerCondition `json:"owner,omitempty"`
 }
 
 // ForgetResult is the response of POST …/forget.

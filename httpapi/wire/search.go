@@ -27,10 +27,10 @@ type SearchInput struct {
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
 	// Owners limits the search to these owners' snippets. Absent: all snippets. A node refuses an empty list.
-	Owners []Owner         `json:"owners,omitzero"`
+	Owners *Only[Owner]    `json:"owners,omitzero"`
 	Filter json.RawMessage `json:"filter,omitempty"`
 	// IDs limits the search to these documents, up to 10,000. Absent: all documents. A node refuses an empty list.
-	IDs []string `json:"ids,omitzero"`
+	IDs *Only[string] `json:"ids,omitzero"`
 	// UpdatedSince and UpdatedBefore limit the search to documents last changed at or after UpdatedSince, and before
 	// UpdatedBefore.
 	UpdatedSince  *Time `json:"updated_since,omitempty"`

@@ -3,10 +3,10 @@ package wire
 // TokenInput is the body of POST /v1/tokens.
 type TokenInput struct {
 	Role string `json:"role"` // read, write or admin
-	// Collections are those that the token is for; absent: all.
-	Collections []string `json:"collections,omitempty"`
-	// Owner limits the token to this owner's documents: others don't exist for it.
-	Owner *Owner `json:"owner,omitempty"`
+	// Collections are those that the token is for; absent: all. A node refuses null and an empty list.
+	Collections *Only[string] `json:"collections,omitempty"`
+	// Owner limits the token to this owner's documents: others don't exist for it. A node refuses null.
+	Owner OwnerCondition `json:"owner,omitempty"`
 	// ExpiresIn is how long the token works, for example 720h; absent: until it is revoked.
 	ExpiresIn string `json:"expires_in,omitempty"`
 }

@@ -53,6 +53,11 @@ func Field(name, format string, args ...any) error {
 	return New(wire.CodeInvalidField, name, "%s "+format, append([]any{name}, args...)...)
 }
 
+// Null refuses null for a field that limits a write. It is probably a variable that the client has left unset.
+func Null(field string) error {
+	return Field(field, "is null: give it a value, or leave it out if it is to set no limit")
+}
+
 // Param is the same for a value in the path, the query or a header.
 func Param(name, format string, args ...any) error {
 	return New(wire.CodeInvalidParameter, name, "%s "+format, append([]any{name}, args...)...)

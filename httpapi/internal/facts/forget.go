@@ -19,7 +19,8 @@ func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResu
 	if len(ids) == 0 {
 		return nil, refuse(wire.CodeInvalidField, "ids", "an id is missing")
 	}
-	return retryConflicts(ctx, func() (*wire.ForgetResult, error) { return newMemory(s).forget(ctx, in.Owner, ids) })
+	owner, _ := in.Owner.(*wire.Owner)
+	return retryConflicts(ctx, func() (*wire.ForgetResult, error) { return newMemory(s).forget(ctx, owner, ids) })
 }
 
 // forget is one attempt of Forget. It returns ErrConflict if a memory changes meanwhile.

@@ -23,6 +23,8 @@ const (
 type recallCall struct {
 	m          *memory
 	in         wire.RecallInput
+	owner      *wire.Owner  // in.Owner
+	owners     []wire.Owner // in.Owners
 	conditions conditions
 	limit      int
 	out        *wire.RecallResult
@@ -33,6 +35,8 @@ type recallCall struct {
 // Recall searches or lists the current facts, or with History all versions.
 func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallResult, err error) {
 	r := &recallCall{m: newMemory(s), in: in, limit: defaultLimit, out: &wire.RecallResult{Facts: []wire.Fact{}}}
+	r.owner, _ = in.Owner.(*wire.Owner)
+	r.owners = in.Owners.Items()
 	if in.Limit != nil {
 		r.limit = *in.Limit
 	}
@@ -129,7 +133,7 @@ func (r *recallCall) addBeginnings(ctx context.Context, docs ...document) error 
 }
 
 func (r *recallCall) listByIDs(ctx context.Context) error {
-	ids, err := distinctIDs("ids", r.in.IDs, snippet.MaxPage)
+	ids, err := distinctIDs("ids", r.in.IDs.Items(), snippet.MaxPage)
 	switch {
 	case err != nil:
 		return err
@@ -138,7 +142,7 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 	case r.in.Text != "" || r.in.Limit != nil || r.in.Cursor != "":
 		return invalid("ids", "can't be combined with text, limit or cursor")
 	}
-	docs, err := r.m.list(ctx, Query{Owner: r.in.Owner, Owners: r.in.Owners, IDs: ids})
+	docs, err := r.m.list(ctx, Query{Owner: r.owner, Owners: r.owners, IDs: ids})
 	if err != nil {
 		return err
 	}
@@ -158,7 +162,7 @@ func (r *recallCall) listByIDs(ctx context.Context) error {
 // the last page is returned without a cursor.
 func (r *recallCall) listNewest(ctx context.Context) error {
 	q := Query{
-		Owner: r.in.Owner, Owners: r.in.Owners, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
+		Owner: r.owner, Owners: r.owners, Filter: r.conditions.source, Newest: true, Cursor: r.in.Cursor,
 		UpdatedSince: r.conditions.updatedSince(), UpdatedBefore: r.in.UpdatedBefore,
 	}
 	if r.in.BySaved {

@@ -61,7 +61,7 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 		Rerank:     new(false),
 	}
 	if out.Owner != nil {
-		request.Owners = []wire.Owner{*out.Owner}
+		request.Owners = &wire.Only[wire.Owner]{*out.Owner}
 	}
 	onlyRemembered := allOf(encode(fields{hashField: fields{"$exists": true}}), withoutLink)
 	var waiting []wire.Hit

@@ -36,16 +36,16 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 	if q.Vector, err = searchVector(in); err != nil {
 		return nil, err
 	}
-	for _, o := range in.Owners {
+	for _, o := range in.Owners.Items() {
 		q.Owners = append(q.Owners, snippet.Owner{Type: o.Type, ID: o.ID})
 	}
-	if in.Owners != nil && len(in.Owners) == 0 {
+	if in.Owners != nil && len(*in.Owners) == 0 {
 		return nil, apierr.Field("owners", "is empty: name an owner, or skip the request")
 	}
-	if in.IDs != nil && len(in.IDs) == 0 {
+	if in.IDs != nil && len(*in.IDs) == 0 {
 		return nil, apierr.Field("ids", "is empty: name an id, or skip the request")
 	}
-	q.IDs = in.IDs
+	q.IDs = in.IDs.Items()
 	q.UpdatedSince = TimeBound(in.UpdatedSince)
 	q.UpdatedBefore = TimeBound(in.UpdatedBefore)
 	q.CreatedSince = TimeBound(in.CreatedSince)

@@ -24,10 +24,10 @@ func (o *Operation) Batch(ctx context.Context, operations []OperationBody) (*com
 		b.prefix = fmt.Sprintf("operations[%d].", i)
 		m, err := b.mutation(&operations[i])
 		if err != nil {
-			return nil, inOperation(i, err)
+			return nil, InOperation(i, err)
 		}
 		if m.GetPutCollection() != nil && !o.Scope.IsZero() {
-			return nil, inOperation(i, apierr.New(wire.CodeForbidden, "",
+			return nil, InOperation(i, apierr.New(wire.CodeForbidden, "",
 				"a token for one owner may not use put_collection; it can create a collection with PUT"))
 		}
 		mutations[i] = m
@@ -53,8 +53,8 @@ type OperationBody struct {
 	Embeddings []EmbeddingBody `json:"embeddings,omitempty"`
 }
 
-// inOperation names the operation of a batch in an error.
-func inOperation(number int, err error) error {
+// InOperation names the operation of a batch in an error.
+func InOperation(number int, err error) error {
 	e := *apierr.Translate(err)
 	e.Operation = &number
 	return &e

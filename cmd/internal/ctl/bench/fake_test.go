@@ -338,7 +338,7 @@ func (n *node) search(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for id, d := range n.docs {
-		if len(in.Owners) > 0 && *d.Owner != in.Owners[0] {
+		if in.Owners != nil && *d.Owner != in.Owners.Items()[0] {
 			continue
 		}
 		for _, s := range d.Snippets {

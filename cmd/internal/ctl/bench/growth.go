@@ -218,7 +218,7 @@ func (r *growthRun) calls() []growthCall {
 			return client.Filter{Match: commonFilter}
 		})},
 		{"search an owner by vector", search(func(doc int) wire.SearchInput {
-			return wire.SearchInput{Vector: r.vector(doc), Owners: []wire.Owner{r.owner(doc)}}
+			return wire.SearchInput{Vector: r.vector(doc), Owners: &wire.Only[wire.Owner]{r.owner(doc)}}
 		})},
 		{"search all by vector", search(func(doc int) wire.SearchInput {
 			return wire.SearchInput{Vector: r.vector(doc)}

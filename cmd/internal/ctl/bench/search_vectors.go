@@ -246,7 +246,7 @@ func (r *vectorRun) query(group, n int) *vectorQuery {
 func (q *vectorQuery) input() wire.SearchInput {
 	in := wire.SearchInput{Vector: q.vector, Approximate: q.approximate}
 	if q.owner != nil {
-		in.Owners = []wire.Owner{q.owner.Owner}
+		in.Owners = &wire.Only[wire.Owner]{q.owner.Owner}
 	}
 	return in
 }

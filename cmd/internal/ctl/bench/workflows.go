@@ -141,10 +141,10 @@ func (r *workflowRun) id(n int64) string { return fmt.Sprintf("%s-%07d", r.name,
 func (r *workflowRun) owner() *wire.Owner { return &wire.Owner{Type: "bench", ID: r.name} }
 
 // owned returns the owner option for a call that addresses a document by its id. The option names the owner only if the
-// collection has ids per owner, because nodes of releases without that feature refuse an owner here.
+// collection has ids per owner, as an application's calls would.
 func (r *workflowRun) owned() client.CallOption {
 	if !r.perOwner {
-		return client.OwnedBy(nil)
+		return client.OwnedBy((*wire.Owner)(nil).OrAny())
 	}
 	return client.OwnedBy(r.owner())
 }

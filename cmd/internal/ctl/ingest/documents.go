@@ -62,12 +62,12 @@ func (c collection) list(ctx context.Context, query client.ListQuery, use func(*
 func (c collection) Read(
 	ctx context.Context, keys []string, withSnippets bool, use func(key string, doc *wire.Document),
 ) error {
-	for _, filter := range remote.FiltersOf(keys) {
-		for filter.IDs = range slices.Chunk(filter.IDs, lookupDocuments) {
-			query := client.ListQuery{Filter: filter, WithSnippets: withSnippets}
+	for _, group := range remote.GroupByOwner(keys) {
+		for ids := range slices.Chunk(group.IDs, lookupDocuments) {
+			query := client.ListQuery{Filter: group.Filter(ids), WithSnippets: withSnippets}
 			err := c.list(ctx, query, func(doc *wire.Document) {
 				// Without an owner, a listing has the ids of all owners.
-				if !c.idsPerOwner || remote.SameOwner(doc.Owner, filter.Owner) {
+				if !c.idsPerOwner || remote.SameOwner(doc.Owner, group.Owner) {
 					use(c.key(doc), doc)
 				}
 			})
@@ -81,10 +81,10 @@ func (c collection) Read(
 
 // remove deletes the documents with these keys, and counts those that existed.
 func (c collection) remove(ctx context.Context, keys []string) (deleted int, err error) {
-	for _, filter := range remote.FiltersOf(keys) {
-		for filter.IDs = range slices.Chunk(filter.IDs, lookupDocuments) {
+	for _, group := range remote.GroupByOwner(keys) {
+		for ids := range slices.Chunk(group.IDs, lookupDocuments) {
 			for more := true; more; {
-				result, _, err := c.cl.DeleteDocuments(ctx, c.name, filter)
+				result, _, err := c.cl.DeleteDocuments(ctx, c.name, group.Filter(ids))
 				if err != nil {
 					return deleted, err
 				}
@@ -106,7 +106,7 @@ func (c collection) Delete(ctx context.Context, docs []loader.Stored) (deleted i
 		}
 		// Only a request for one document takes a condition.
 		_, err := c.cl.DeleteDocument(ctx, c.name, snippet.DocumentID(doc.Key),
-			client.IfMatch(doc.Revision), client.OwnedBy(remote.KeyOwner(doc.Key)))
+			client.IfMatch(doc.Revision), client.OwnedBy(remote.KeyOwner(doc.Key).OrAny()))
 		if err == nil {
 			deleted++
 		} else if !remote.IsMissing(err) && client.CodeOf(err) != wire.CodeRevisionMismatch {
@@ -131,7 +131,7 @@ func (c collection) Quota(ctx context.Context) (quota wire.Quota, ownersToken bo
 
 // Usage implements loader.Collection.
 func (c collection) Usage(ctx context.Context, owner *wire.Owner) (wire.Usage, error) {
-	page, _, err := c.cl.ListUsage(ctx, c.name, client.UsageQuery{Owner: owner}, remote.Linearizable)
+	page, _, err := c.cl.ListUsage(ctx, c.name, client.UsageQuery{Owner: owner.OrAny()}, remote.Linearizable)
 	if err != nil {
 		return wire.Usage{}, fmt.Errorf("read the usage of the quota: %w", err)
 	}

@@ -174,7 +174,8 @@ func (r *importRun) readStored(ctx context.Context, doc *wire.DocumentInput) (ol
 	}
 	// An export can't select by id, so it selects by the millisecond of the last change.
 	query := client.ExportQuery{Filter: client.Filter{
-		Owner: found.Owner, UpdatedSince: found.UpdatedAt.Time, UpdatedBefore: found.UpdatedAt.Add(time.Millisecond),
+		Owner:        found.Owner.OrAny(),
+		UpdatedSince: found.UpdatedAt.Time, UpdatedBefore: found.UpdatedAt.Add(time.Millisecond),
 	}}
 	var lines bytes.Buffer
 	export := exportfile.Export(func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {

@@ -139,5 +139,5 @@ func (w *partWriter) refresh(ctx context.Context) error {
 }
 
 func (w *partWriter) owner() client.CallOption {
-	return client.OwnedBy(remote.KeyOwner(w.run.keyOf(&w.doc.First)))
+	return client.OwnedBy(remote.KeyOwner(w.run.keyOf(&w.doc.First)).OrAny())
 }

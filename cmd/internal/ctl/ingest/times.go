@@ -61,7 +61,7 @@ func (r *importRun) keepTimes(
 	if saved := savedAfter(doc, old); saved != nil {
 		patches = append(patches, wire.DocumentPatch{SavedAt: saved})
 	}
-	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(doc)))
+	owner := client.OwnedBy(remote.KeyOwner(r.keyOf(doc)).OrAny())
 	for _, patch := range patches {
 		stored, _, err := r.cl.PatchDocument(ctx, r.name, doc.ID, patch, client.IfMatch(revision), owner)
 		if err == nil {

@@ -33,7 +33,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	if err != nil {
 		return nil, err
 	}
-	request := wire.ForgetInput{IDs: idList(in.IDs), Owner: owner}
+	request := wire.ForgetInput{IDs: idList(in.IDs), Owner: owner.OrAny()}
 	replaced := m.readReplaced(ctx, c, request)
 	r, _, err := c.client.Forget(ctx, m.collection, request)
 	if err != nil {

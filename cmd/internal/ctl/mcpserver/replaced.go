@@ -19,7 +19,7 @@ const maxAlsoDeleted = 10
 
 // replacedMemories are the direct former versions of the memories that a call is about to forget.
 type replacedMemories struct {
-	owner *wire.Owner
+	owner wire.OwnerCondition
 	facts []wire.Fact
 	// shown has each of the facts as the model gets it.
 	shown map[documentKey]foundMemory
@@ -81,10 +81,11 @@ func (m *memories) deletedAmong(
 	if len(replaced.facts) == 0 {
 		return nil
 	}
-	request := wire.RecallInput{Owner: replaced.owner, History: true, MaxTextBytes: 1}
+	var ids wire.Only[string]
 	for _, f := range replaced.facts {
-		request.IDs = append(request.IDs, f.ID)
+		ids = append(ids, f.ID)
 	}
+	request := wire.RecallInput{IDs: &ids, Owner: replaced.owner, History: true, MaxTextBytes: 1}
 	left, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 	return slices.DeleteFunc(replaced.facts, func(f wire.Fact) bool {
 		if err != nil { // this is the last chance to show the text, so judge by the response

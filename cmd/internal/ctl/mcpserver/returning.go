@@ -100,7 +100,7 @@ func (m *memories) readWaiting(
 	list, _ := json.Marshal(ids) // can't fail for strings
 	for _, filter := range waitingFilters {
 		request := wire.RecallInput{
-			Owner: owner, Filter: fmt.Appendf(nil, filter, list), History: true, Limit: new(maxWaiting),
+			Owner: owner.OrAny(), Filter: fmt.Appendf(nil, filter, list), History: true, Limit: new(maxWaiting),
 		}
 		found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 		if err != nil {
@@ -116,13 +116,14 @@ func (m *memories) readWaiting(
 	})
 
 	// A note waits for its direct successor. If that is a former version, it may be permanent, as a suspended fact is.
-	request := wire.RecallInput{Owner: owner, History: true, MaxTextBytes: 1}
+	var successorIDs wire.Only[string]
 	for _, f := range waiting {
 		if f.ReplacedBy != f.CurrentID {
-			request.IDs = append(request.IDs, f.ReplacedBy)
+			successorIDs = append(successorIDs, f.ReplacedBy)
 		}
 	}
-	if len(request.IDs) > 0 {
+	if len(successorIDs) > 0 {
+		request := wire.RecallInput{IDs: &successorIDs, Owner: owner.OrAny(), History: true, MaxTextBytes: 1}
 		successors, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 		if err != nil {
 			return nil, false, err

@@ -154,7 +154,10 @@ func factsRetries(m memoryTest, ids string) {
 		if i%3 == 0 {
 			want.NotFound = []string{fmt.Sprint("unknown", i)}
 		}
-		in := wire.ForgetInput{IDs: slices.Concat(want.NotFound, want.Forgotten), Owner: owner}
+		in := wire.ForgetInput{IDs: slices.Concat(want.NotFound, want.Forgotten)}
+		if owner != nil {
+			in.Owner = owner
+		}
 		for attempt := range 3 {
 			if attempt == 2 {
 				chain()

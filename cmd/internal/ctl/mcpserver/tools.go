@@ -284,12 +284,8 @@ func (m *memories) readText(ctx context.Context, c caller, doc *wire.Fact, curso
 	var passages []wire.Snippet
 	var size int
 	for {
-		var page *wire.SnippetList
-		err := remote.WithOwner(doc.Owner, func(owner *wire.Owner) (err error) {
-			page, _, err = c.client.ListSnippets(ctx, m.collection, doc.ID, readPassages, cursor,
-				remote.Linearizable, client.OwnedBy(owner))
-			return err
-		})
+		page, _, err := c.client.ListSnippets(ctx, m.collection, doc.ID, readPassages, cursor,
+			remote.Linearizable, client.OwnedBy(doc.Owner.OrAny()))
 		if err != nil {
 			return "", "", err
 		}

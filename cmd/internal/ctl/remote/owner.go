@@ -2,7 +2,6 @@ package remote
 
 import (
 	"context"
-	"errors"
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -34,38 +33,30 @@ func KeyOwner(key string) *wire.Owner {
 	return &wire.Owner{Type: owner.Type, ID: owner.ID}
 }
 
-// FiltersOf returns one filter for each owner of these document keys, because a request can name only one.
-func FiltersOf(keys []string) (filters []client.Filter) {
+// OwnedIDs are the ids of one owner's documents. Owner is nil if their keys are just ids.
+type OwnedIDs struct {
+	Owner *wire.Owner
+	IDs   []string
+}
+
+// Filter returns the filter for some of the ids.
+func (o OwnedIDs) Filter(ids []string) client.Filter {
+	return client.Filter{Owner: o.Owner.OrAny(), IDs: client.Only(ids)}
+}
+
+// GroupByOwner groups document keys by their owners, because a request can name only one.
+func GroupByOwner(keys []string) (groups []OwnedIDs) {
 	position := map[snippet.Owner]int{}
 	for _, key := range keys {
 		i, ok := position[snippet.KeyOwner(key)]
 		if !ok {
-			i = len(filters)
-			filters = append(filters, client.Filter{Owner: KeyOwner(key)})
+			i = len(groups)
+			groups = append(groups, OwnedIDs{Owner: KeyOwner(key)})
 			position[snippet.KeyOwner(key)] = i
 		}
-		filters[i].IDs = append(filters[i].IDs, snippet.DocumentID(key))
+		groups[i].IDs = append(groups[i].IDs, snippet.DocumentID(key))
 	}
-	return filters
-}
-
-// WithOwner sends a request by id with its owner. If the node is of a release that doesn't take an owner there, it
-// sends the request again without one: such a cluster has no collection with ids per owner.
-func WithOwner(owner *wire.Owner, send func(*wire.Owner) error) error {
-	err := send(owner)
-	if owner != nil && isOwnerRefused(err) {
-		return send(nil)
-	}
-	return err
-}
-
-// isOwnerRefused reports whether a node has refused a request because of the parameters that name an owner.
-func isOwnerRefused(err error) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	if !ok || refused.Problem.Code != wire.CodeInvalidParameter {
-		return false
-	}
-	return refused.Problem.Field == wire.ParamOwnerType || refused.Problem.Field == wire.ParamOwnerID
+	return groups
 }
 
 // HasIDsPerOwner reports whether requests by id must name the owner. They needn't if the collection doesn't exist yet,

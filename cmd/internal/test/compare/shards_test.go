@@ -199,7 +199,7 @@ func shardLoads() []shardLoad {
 				in.VectorBase64 = base64.StdEncoding.EncodeToString(bench.Vector(fmt.Sprint(rand.Uint64()), searchedDimension))
 			}
 			if owned {
-				in.Owners = []wire.Owner{searchedOwner[rand.IntN(searchedOwners)]}
+				in.Owners = &wire.Only[wire.Owner]{searchedOwner[rand.IntN(searchedOwners)]}
 			}
 			return c.send(client, http.MethodPost, "/v1/collections/searched/search", in)
 		}}

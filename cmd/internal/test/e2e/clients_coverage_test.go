@@ -126,7 +126,7 @@ func makeGoCalls(t *testing.T, endpoint string) {
 	ok(err)
 	ok(cl.ListChanges(ctx, c, client.ChangesQuery{Cursor: changes.Cursor, MaxWait: time.Second}, own))
 	ok(cl.DeleteDocument(ctx, c, "a", own))
-	byID := client.Filter{IDs: []string{"b"}}
+	byID := client.Filter{IDs: &wire.Only[string]{"b"}}
 	ok(cl.ListDocuments(ctx, c, client.ListQuery{Filter: byID, WithSavedAt: true}))
 	ok(cl.DeleteMatching(ctx, c, byID))
 

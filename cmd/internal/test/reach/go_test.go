@@ -111,10 +111,16 @@ func setField(in reflect.Value, name string, args arguments) bool {
 	if !field.IsValid() || field.Type() == reflect.TypeFor[client.Filter]() {
 		return false
 	}
+	if field.Type() == reflect.TypeFor[wire.OwnerCondition]() { // JSON can be decoded only into a pointer
+		var owner *wire.Owner
+		isDecoded := args[name] == absent || json.Unmarshal([]byte(toJSON(args.value(name))), &owner) == nil
+		field.Set(reflect.ValueOf(owner))
+		return isDecoded
+	}
 	return args[name] == absent || json.Unmarshal([]byte(toJSON(args.value(name))), field.Addr().Interface()) == nil
 }
 
-type ownerArgument struct{ Owner *wire.Owner }
+type ownerArgument struct{ Owner wire.OwnerCondition }
 
 func (c goClient) Export(ctx context.Context, coll string, q client.ExportQuery, o ...client.ReadOption) (any, error) {
 	var lines strings.Builder
@@ -139,7 +145,8 @@ func (c goClient) Batch(ctx context.Context, coll string, op wire.Operation, o .
 }
 
 func (c goClient) DeleteOwner(ctx context.Context, coll string, a ownerArgument, o ...client.WriteOption) (any, error) {
-	result, _, err := c.Client.DeleteOwner(ctx, coll, *cmp.Or(a.Owner, &wire.Owner{}), o...)
+	owner, _ := a.Owner.(*wire.Owner)
+	result, _, err := c.Client.DeleteOwner(ctx, coll, *cmp.Or(owner, &wire.Owner{}), o...)
 	return result, err
 }
 

@@ -106,7 +106,7 @@ func (w *Workload) createCollection(name string) {
 
 // createToken returns a new token for an owner's documents, once every node accepts it for a collection.
 func (w *Workload) createToken(role string, owner *wire.Owner, collection string) string {
-	token, _, err := w.Admin.CreateToken(context.Background(), wire.TokenInput{Role: role, Owner: owner})
+	token, _, err := w.Admin.CreateToken(context.Background(), wire.TokenInput{Role: role, Owner: owner.OrAny()})
 	if err != nil {
 		w.tb.Fatal(err)
 	}
@@ -154,7 +154,7 @@ func isClientError(err error) bool {
 func (c *consumer) options(cursor string, follow bool) client.FeedOptions {
 	o := client.FeedOptions{Cursor: cursor, Follow: follow, PageSize: feedPage}
 	if !c.scoped {
-		o.Owner = c.owner
+		o.Owner = c.owner.OrAny()
 	}
 	return o
 }
@@ -282,7 +282,7 @@ func (c *consumer) readToEnd(ctx context.Context, cursor string) (changes []wire
 
 // list reads what the mirror should have.
 func (c *consumer) list(ctx context.Context, withSnippets bool) (documentSet, error) {
-	q := client.ListQuery{Filter: client.Filter{Owner: c.owner}, WithSnippets: withSnippets}
+	q := client.ListQuery{Filter: client.Filter{Owner: c.owner.OrAny()}, WithSnippets: withSnippets}
 	return c.load.listAll(ctx, c.collection, q)
 }
 

@@ -51,7 +51,7 @@ func exportLarge(ctx context.Context, c *client.Client, id string, opts ...clien
 
 // searchLarge rebuilds the document from the hits for a word that all its snippets have.
 func searchLarge(ctx context.Context, c *client.Client, id string, opts ...client.ReadOption) (*wire.Document, error) {
-	in := wire.SearchInput{Text: largeWord, Owners: []wire.Owner{*largeOwner(id)}, Limit: new(2 * mostSnippets)}
+	in := wire.SearchInput{Text: largeWord, Owners: &wire.Only[wire.Owner]{*largeOwner(id)}, Limit: new(2 * mostSnippets)}
 	result, _, err := c.Search(ctx, collLarge, in, opts...)
 	if err != nil {
 		return nil, err

@@ -21,7 +21,7 @@ const searchWait = 15 * time.Second
 // a read of the register through the indexes, and must show the same.
 func (w *worker) search() {
 	o := w.begin(KindSearch, w.key())
-	in := wire.SearchInput{Text: everywhere, Owners: []wire.Owner{{Type: ownerRegister, ID: o.Key}}}
+	in := wire.SearchInput{Text: everywhere, Owners: &wire.Only[wire.Owner]{{Type: ownerRegister, ID: o.Key}}}
 	if w.rng.IntN(2) == 0 {
 		in.Vector = vectorOf(o.Key)
 		in.WithEmbeddings = true

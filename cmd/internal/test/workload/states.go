@@ -176,7 +176,7 @@ func (s *NodeState) read(
 func getDocument(
 	ctx context.Context, c *client.Client, coll string, key documentKey, opts ...client.ReadOption,
 ) (*wire.Document, client.Meta, error) {
-	return c.GetDocument(ctx, coll, key.id, append(slices.Clone(opts), client.OwnedBy(key.ownerOrNil()))...)
+	return c.GetDocument(ctx, coll, key.id, append(slices.Clone(opts), client.OwnedBy(key.ownerOrNil().OrAny()))...)
 }
 
 func (s *NodeState) add(coll string, doc *wire.Document) {

@@ -187,7 +187,7 @@ func (t *tenantWriter) send(ctx context.Context, w *tenantWrite) (created []bool
 	}
 	o := operations[0]
 	if o.Op != wire.OpDeleteOwner {
-		opts = append(opts, client.OwnedBy(o.Owner))
+		opts = append(opts, client.OwnedBy(o.Owner.OrAny()))
 	}
 	var meta client.Meta
 	switch o.Op {
@@ -277,7 +277,7 @@ func readUsage(
 	ctx context.Context, c *client.Client, owner *wire.Owner, opts ...client.ReadOption,
 ) (map[wire.Owner]wire.Usage, error) {
 	usage := map[wire.Owner]wire.Usage{}
-	for q := (client.UsageQuery{Owner: owner, Limit: 5}); ; {
+	for q := (client.UsageQuery{Owner: owner.OrAny(), Limit: 5}); ; {
 		page, _, err := c.ListUsage(ctx, collTenants, q, opts...)
 		if err != nil {
 			return nil, err

@@ -111,7 +111,7 @@ func (s *snipdb) search(q query) request {
 	if q.owner == "" {
 		in.Approximate = true
 	} else {
-		in.Owners = []wire.Owner{{Type: "agent", ID: q.owner}}
+		in.Owners = &wire.Only[wire.Owner]{{Type: "agent", ID: q.owner}}
 	}
 	if q.text != "" {
 		in.Text = q.text
