@@ -115,8 +115,9 @@ func (s *sqlRun) filter() (f client.Filter, where string) {
 	f.UpdatedSince = bound("updated_at >=", s.updates[s.rand.IntN(len(s.updates))])
 	f.UpdatedBefore = bound("updated_at <", s.updates[s.rand.IntN(len(s.updates))])
 	if sometimes() {
-		f.Owner = s.owner()
-		where += fmt.Sprintf(" AND owner = '%s'", f.Owner.ID)
+		owner := s.owner()
+		f.Owner = owner
+		where += fmt.Sprintf(" AND owner = '%s'", owner.ID)
 	}
 	if sometimes() {
 		least := s.rand.IntN(12)
