@@ -1,75 +1,34 @@
 package main
 
 import (
-	"fmt"
-	"slices"
-
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// conditionFlags are the flags that select the documents of a command. If such a flag is repeated, only its last value
-// applies. snipctl warns of that instead of failing, because scripts written for earlier releases repeat a flag to
-// override a default.
-var conditionFlags = []string{"owner", "filter", "created-since", "created-before", "updated-since", "updated-before"}
-
-// watchedValue wraps the value of one of the conditionFlags, and records every argument that the flag was given.
-type watchedValue struct {
-	pflag.Value
-	given []string
-}
-
-// Set implements pflag.Value.
-func (v *watchedValue) Set(text string) error {
-	v.given = append(v.given, text)
-	return v.Value.Set(text)
-}
-
-// watchConditions prepares a command and its subcommands for warnOfRepeatedConditions.
+// watchConditions prepares a command and its subcommands for checkConditions.
 func watchConditions(cmd *cobra.Command) {
-	for _, name := range conditionFlags {
-		flag := cmd.Flags().Lookup(name)
-		if flag == nil {
-			continue
-		}
-		if _, allCount := flag.Value.(*repeatableOwnerFlag); !allCount {
-			flag.Value = &watchedValue{Value: flag.Value}
-		}
-	}
+	settings.WatchConditions(cmd.Flags())
 	for _, sub := range cmd.Commands() {
 		watchConditions(sub)
 	}
 }
 
-// warnOfRepeatedConditions warns of each of the conditionFlags that was given different values, because only the last
-// value applies.
-func (a *app) warnOfRepeatedConditions(cmd *cobra.Command) {
-	cmd.Flags().VisitAll(func(flag *pflag.Flag) {
-		value, watched := flag.Value.(*watchedValue)
-		if !watched {
-			return
-		}
-		given := slices.Compact(slices.Clone(value.given))
-		if len(given) < 2 {
-			return
-		}
-		warning := fmt.Sprintf("--%s is repeated, and only the last one counts: %s", flag.Name, given[len(given)-1])
-		switch {
-		case flag.Name != "owner":
-		case cmd.Flags().Lookup("owners") != nil:
-			warning += "; for several owners, use --owners"
-		case cmd.Flags().Lookup("read-owner") != nil:
-			warning += "; to read further owners, use --read-owner"
-		}
-		a.warn(warning)
-	})
+// checkConditions refuses a condition that would be ignored. Lists and counts take an empty filter as none, as reads do
+// in the clients.
+func checkConditions(cmd *cobra.Command) error {
+	if cmd.Name() == "list" || cmd.Name() == "count" {
+		return settings.CheckConditions(cmd.Flags(), "filter")
+	}
+	return settings.CheckConditions(cmd.Flags())
 }
 
-// repeatableOwnerFlag is an ownerFlag for a command that uses every owner given, so repeating the flag causes no
-// warning.
+// repeatableOwnerFlag is an ownerFlag for a command that uses every owner given.
 type repeatableOwnerFlag struct{ ownerFlag }
+
+// Repeatable implements settings.Repeatable.
+func (*repeatableOwnerFlag) Repeatable() {}
 
 // addOwners declares --owners for a read that has --owner.
 func addOwners(cmd *cobra.Command) {
@@ -82,9 +41,6 @@ func ownersOf(cmd *cobra.Command) ([]wire.Owner, error) {
 	texts, err := cmd.Flags().GetStringSlice("owners")
 	if err != nil {
 		return nil, err
-	}
-	if len(texts) == 0 && cmd.Flags().Changed("owners") {
-		return nil, usagef("--owners is empty: name at least one owner")
 	}
 	var owners ownerFlag
 	for _, text := range texts {

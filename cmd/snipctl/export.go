@@ -41,26 +41,6 @@ func (f *filterFlags) addTimes(cmd *cobra.Command) {
 	flags.TimeVar(&f.UpdatedBefore, "updated-before", time.Time{}, formats, "only documents changed before this time")
 }
 
-// checkEmpty validates the filter flags of a command that changes or deletes documents. It refuses an empty or zero
-// value, which may come from an unset shell variable. client.Filter would treat that value as no condition, and the
-// command would affect too many documents. An empty --filter together with --owner only gets a warning, because scripts
-// written for earlier releases select all of an owner's documents that way.
-func (f *filterFlags) checkEmpty(cmd *cobra.Command, warn func(string)) error {
-	for name, empty := range map[string]bool{
-		"filter":         f.Match == "" && len(f.owner) == 0,
-		"created-before": f.CreatedBefore.IsZero(),
-		"updated-before": f.UpdatedBefore.IsZero(),
-	} {
-		if empty && cmd.Flags().Changed(name) {
-			return usagef("--%s is empty or zero: give it a value, or leave it out", name)
-		}
-	}
-	if f.Match == "" && cmd.Flags().Changed("filter") {
-		warn("--filter is empty, so it excludes none of the owner's documents")
-	}
-	return nil
-}
-
 // set reports whether there is a filter.
 func (f *filterFlags) set() bool { return len(f.owner) > 0 || f.hasConditions() }
 

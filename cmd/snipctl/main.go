@@ -78,7 +78,9 @@ environment, which wins over the file.
 				if err := a.check(); err != nil {
 					return err
 				}
-				a.warnOfRepeatedConditions(cmd)
+				if err := checkConditions(cmd); err != nil {
+					return err
+				}
 			}
 			a.started = true
 			return nil

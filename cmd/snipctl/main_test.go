@@ -136,25 +136,6 @@ func TestVersionFlag(t *testing.T) {
 	}
 }
 
-func TestAnEmptyFilterNeedsAnOwner(t *testing.T) {
-	for _, command := range [][]string{
-		{"doc", "delete", "c", "--filter", ""},
-		{"doc", "patch", "c", "--filter", "", "--metadata", `{"a":1}`},
-	} {
-		url, requests := server(t, http.StatusOK, map[string]any{})
-		if got := snipctl(t, url, "", command...); got.code == 0 || len(*requests) > 0 {
-			t.Fatalf("%q isn't refused: %+v", command, got)
-		}
-		got := snipctl(t, url, "", append(command, "--owner", "user/ana")...)
-		if got.code != 0 || !strings.Contains(got.errOut, "warning: --filter is empty") {
-			t.Fatalf("%q with an owner: %+v", command, got)
-		}
-		if query := (*requests)[0].URL.Query(); query.Get("owner_id") != "ana" || query.Has("filter") {
-			t.Errorf("%q with an owner sends %v", command, query)
-		}
-	}
-}
-
 func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{"frob"},

@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/cmd/internal/server/node"
+	"github.com/snipdb/snipdb/cmd/internal/settings"
 	"github.com/snipdb/snipdb/fsm/backup"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -54,7 +55,10 @@ All shards are restored into a temporary folder, which needs room for all data a
 at the end. Documents that have expired by now are left out.`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			query, err := f.query(cmd.Flags().Changed)
+			if err := settings.CheckConditions(cmd.Flags()); err != nil {
+				return err
+			}
+			query, err := f.query()
 			if err != nil {
 				return err
 			}
@@ -72,18 +76,16 @@ at the end. Documents that have expired by now are left out.`,
 	flags.StringVar(&f.owner, "owner", "", "only documents of this owner, as TYPE/ID")
 	flags.StringVar(&f.filter, "filter", "", `only documents whose metadata matches this JSON: '{"lang":"en"}'`)
 	flags.StringVar(&f.tempDir, "temp-dir", "", "where the temporary folder is created (default: beside FILE)")
+	settings.WatchConditions(flags)
 	cmd.MarkFlagsOneRequired("config", "from")
 	cmd.MarkFlagsMutuallyExclusive("to-time", "to-index")
 	return cmd
 }
 
 // query builds the export's query from the flags. It validates them now, so that a mistake shows before the long
-// restore. It refuses an empty flag, which may come from an unset shell variable and would select too many documents.
-func (f *exportFlags) query(given func(flag string) bool) (query client.ExportQuery, err error) {
-	if given("to-index") && f.target.Index == 0 {
-		return query, errors.New("--to-index must be above 0")
-	}
-	if given("owner") {
+// restore.
+func (f *exportFlags) query() (query client.ExportQuery, err error) {
+	if f.owner != "" {
 		kind, id, _ := strings.Cut(f.owner, "/")
 		if kind == "" || id == "" {
 			return query, errors.New("--owner must be TYPE/ID, for example user/ana")
@@ -92,9 +94,6 @@ func (f *exportFlags) query(given func(flag string) bool) (query client.ExportQu
 		if err := snippet.ValidateOwner("--owner", snippet.Owner{Type: kind, ID: id}); err != nil {
 			return query, err
 		}
-	}
-	if given("filter") && f.filter == "" {
-		return query, errors.New("--filter is empty: give it a value, or leave it out")
 	}
 	query.Match = f.filter
 	_, err = snippet.ParseFilter("--filter", []byte(f.filter))

@@ -132,7 +132,7 @@ func (f frontEnd) expect(row call, c condition) expectation {
 		mayRefuse: c.flags.has(mayRefuse) || !args.within(row.obeys+" file earlier"),
 	}
 	if c.flags.has(warns) {
-		want.warning = "another owner|only the last one counts"
+		want.warning = "another owner"
 	}
 	if c.flags.has(misspelt | label) {
 		want.warning = f.ignores

@@ -57,7 +57,7 @@ var conditions = []condition{
 	{"tags=red where=blue", none, 0},
 
 	// repeated_owner passes snipctl's --owner twice. read_owner is the flag --read-owner of `snipctl mcp`.
-	{"repeated_owner=ana,ben", "ben1 ben2", warns},
+	{"repeated_owner=ana,ben", none, mayRefuse},
 	{"read_owner=ben as=ana", "ana1 ana2 ben1 ben2", onlyReads},
 	{"read_owner=ben as=ana owner=ben", "ben1 ben2", onlyReads},
 	{"read_owner=team as=ana owner=ben", none, mayRefuse},
