@@ -43,9 +43,19 @@ type partialFile struct {
 	truncated bool
 }
 
+// openPartial opens a file that only its user may read, like the data directory and the backups.
 func openPartial(name string, keep int64) (*partialFile, error) {
-	file, err := os.OpenFile(name+PartialSuffix, os.O_WRONLY|os.O_CREATE, 0o666)
-	return &partialFile{name: name, file: file, offset: keep}, err
+	const private = 0o600
+	file, err := os.OpenFile(name+PartialSuffix, os.O_WRONLY|os.O_CREATE, private)
+	if err != nil {
+		return nil, err
+	}
+	// A file that exists has kept its mode.
+	if err := file.Chmod(private); err != nil {
+		file.Close()
+		return nil, fmt.Errorf("%w; remove it, or export to another file", err)
+	}
+	return &partialFile{name: name, file: file, offset: keep}, nil
 }
 
 // finish closes the file, and gives the file its final name unless writing has failed with err.
