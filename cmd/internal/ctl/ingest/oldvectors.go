@@ -174,20 +174,28 @@ func (r *importRun) compareSample(model string, exported, made []float32) (isOut
 
 // embedSample returns the vector that the collection's embedder makes of a text of doc, or nil if there is no embedder.
 func (r *importRun) embedSample(ctx context.Context, doc *wire.DocumentInput, text string) ([]float32, error) {
-	id := samplePrefix + rand.Text()
+	sample := sampleOf(doc, text)
+	sample.ID = samplePrefix + rand.Text()
+	sample.Owner = cmp.Or(doc.Owner, r.options.Owner)
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sampleDeleteTimeout)
 		defer cancel()
-		_, _ = r.cl.DeleteDocument(ctx, r.name, id) // after a failure, the sample expires
+		_, _ = r.remove(ctx, []string{r.keyOf(&sample)}) // after a failure, the sample expires
 	}()
-	if _, _, err := r.cl.PutDocument(ctx, r.name, id, sampleOf(doc, text)); err != nil {
+	_, _, err := r.cl.PutDocument(ctx, r.name, sample.ID, sample)
+	if client.CodeOf(err) == wire.CodeQuotaExceeded && sample.Owner != nil {
+		// An owner that nobody acts as hides the text too, and has a quota of its own.
+		sample.Owner = &wire.Owner{Type: sample.Owner.Type, ID: sample.ID}
+		_, _, err = r.cl.PutDocument(ctx, r.name, sample.ID, sample)
+	}
+	if err != nil {
 		return nil, err
 	}
-	return r.awaitVector(ctx, id)
+	return r.awaitVector(ctx, r.keyOf(&sample))
 }
 
 // sampleOf returns the sample for a text of doc. It has the metadata and the times of doc, so that a search that hides
-// doc hides the sample too. It has no owner, so no tenant sees it, and no quota counts it.
+// doc hides the sample too.
 func sampleOf(doc *wire.DocumentInput, text string) wire.DocumentInput {
 	expiry := &wire.Time{Time: time.Now().Add(sampleLifetime)}
 	if doc.ExpiresAt != nil && doc.ExpiresAt.Before(expiry.Time) {
@@ -218,16 +226,19 @@ func sampleMetadata(original json.RawMessage) json.RawMessage {
 }
 
 // awaitVector polls a sample until it has its vector. It returns nil if the collection has no embedder.
-func (r *importRun) awaitVector(ctx context.Context, id string) ([]float32, error) {
+func (r *importRun) awaitVector(ctx context.Context, key string) ([]float32, error) {
 	const pollEvery = 50 * time.Millisecond
+	reader := r.collection
+	reader.withVectors = true
 	for deadline := time.Now().Add(r.models.timeout); ; {
-		stored, _, err := r.cl.GetSnippet(ctx, r.name, id, 0,
-			client.WithEmbeddings(client.AsBase64), remote.Linearizable)
-		if err != nil {
-			return nil, err
-		}
-		if stored.Embedded {
-			return decodeVector(stored.VectorBase64), nil
+		var vector []float32
+		err := reader.Read(ctx, []string{key}, true, func(_ string, stored *wire.Document) {
+			for _, s := range stored.Snippets {
+				vector = decodeVector(s.VectorBase64)
+			}
+		})
+		if err != nil || len(vector) > 0 {
+			return vector, err
 		}
 		settings, _, err := r.cl.GetCollection(ctx, r.name, remote.Linearizable)
 		if err != nil || settings.Embedder == "" {

@@ -100,19 +100,27 @@ func TestWhatHidesADocumentHidesItsSample(t *testing.T) {
 		return string(encoded) + "\n"
 	}
 	const (
+		ofAna  = `"owner":{"type":"user","id":"ana"}`
 		old    = `"created_at":"2020-01-01T00:00:00Z"`
 		former = `"metadata":{"_snipdb_replaced_by":"b","text_sha256":"x",` +
 			`"_snipdb_replaced_text":{"by":"b","sha256":"the hash of both snippets"}}`
 	)
 	soon := time.Now().Add(30 * time.Minute).UTC().Format("2006-01-02T15:04:05")
 	for _, tt := range []struct {
-		name, export string
+		name, export, settings string
+		flags                  []string
 		// hiding is a recall that must not find the sample, and shown is a text that the sample must have.
 		hiding, shown string
 	}{
 		{
 			name: "filter", export: line(`"metadata":{"confidential":true}`),
 			hiding: `{"filter":{"confidential":{"$ne":true}}}`,
+		},
+		{name: "owner", export: line(ofAna), settings: `{"ids":"per_owner","embedder":"words"}`, shown: ofAna},
+		{name: "flag", export: line(old), flags: []string{"--owner", "user/ana"}, shown: ofAna},
+		{
+			name: "quota", export: line(ofAna), settings: `{"quota":{"documents":1},"embedder":"words"}`,
+			shown: `"owner":{"type":"user","id":"_import-sample-`,
 		},
 		{name: "created", export: line(old), hiding: `{"created_since":"2021-01-01T00:00:00Z"}`},
 		{
@@ -131,15 +139,24 @@ func TestWhatHidesADocumentHidesItsSample(t *testing.T) {
 		if err := os.WriteFile(f.Dir, []byte(tt.export), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		if tt.settings != "" {
+			nodetest.Request(t, "PUT", f.URL(), tt.settings)
+		}
+		if tt.name == "quota" {
+			nodetest.Request(t, "PUT", f.URL()+"/docs/a", "{"+ofAna+"}")
+		}
 		found := make(chan [2]string, 1)
 		onRequest.Store(new(func() {
 			_, all := nodetest.Send(t, "GET", f.URL()+"/docs", "")
 			_, recalled := nodetest.Send(t, "POST", f.URL()+"/recall", cmp.Or(tt.hiding, "{}"))
 			found <- [2]string{string(all), string(recalled)}
 		}))
-		j, _ := newJob(f, new(output), nil)
+		j, _ := newJob(f, new(output), tt.flags)
 		if _, err := j.Import(t.Context()); err != nil {
 			t.Fatal(tt.name, err)
+		}
+		if left := string(nodetest.Request(t, "GET", f.URL()+"/docs", "")); strings.Contains(left, "_import-sample-") {
+			t.Errorf("%s: the sample is left: %s", tt.name, left)
 		}
 		select {
 		case lists := <-found:
