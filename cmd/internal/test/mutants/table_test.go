@@ -320,7 +320,7 @@ var mutants = []mutant{
 		name:   "read.no_quorum",
 		breaks: "a linearizable read is answered without asking the voters",
 		edits: []edit{
-			before("cluster/quorum.go", "result := q.ask(q.replica.otherVoters(), term)", "if reached() {\nreturn nil\n}"),
+			before("cluster/quorum.go", "result, spared := q.ask(others, term)", "if reached() {\nreturn nil\n}"),
 		},
 		checks: []check{
 			chaos("pause_leader", staleRead...),
@@ -342,7 +342,7 @@ var mutants = []mutant{
 		name:   "read.verify_leader",
 		breaks: "Raft's VerifyLeader replaces the round of questions to the voters",
 		edits: []edit{
-			before("cluster/quorum.go", "result := q.ask(q.replica.otherVoters(), term)",
+			before("cluster/quorum.go", "result, spared := q.ask(others, term)",
 				"if reached() {\nreturn q.replica.raft.Load().VerifyLeader().Error()\n}"),
 		},
 		checks: []check{
@@ -377,6 +377,49 @@ var mutants = []mutant{
 			after("cluster/reads.go", "g.ask(ctx, r)", "g.mu.Lock()\ng.next = nil\ng.mu.Unlock()"),
 		},
 		checks: []check{chaos("slow_links", staleRead...)},
+	},
+	{
+		name:   "read.request_shared",
+		breaks: "a voter's request for the read index counts in the leader's own round",
+		edits: []edit{
+			before("cluster/reads.go", "if err != nil { // a full round decides", `
+				if err == nil && reached() {
+					g.quorum.mu.Lock()
+					g.quorum.count(g.quorum.round, raft.ServerID(peers.Caller(ctx)), true)
+					g.quorum.mu.Unlock()
+				}`),
+		},
+		checks: []check{unit("cluster", "TestAVotersRequestConfirmsNothingForTheLeadersReaders")},
+	},
+	{
+		name:   "read.request_recorded",
+		breaks: "a voter's request for the read index makes the leader's state fresh for bounded reads",
+		edits: []edit{
+			before("cluster/reads.go", "if err != nil { // a full round decides", `
+				if err == nil && reached() {
+					g.record(&round{sent: time.Now(), answered: time.Now(), stamp: stamp})
+				}`),
+		},
+		checks: []check{unit("cluster", "TestAVotersRequestConfirmsNothingForTheLeadersReaders")},
+	},
+	{
+		name:   "read.term_early",
+		breaks: "a voter reads its term while readers can still join its round",
+		edits: []edit{
+			after("cluster/reads.go", "catchUp catchUp", "early atomic.Uint64"),
+			after("cluster/reads.go", "g.next = &round{done: make(chan struct{})}", "g.early.Store(g.replica.term())"),
+			replace("cluster/reads.go", "req.VoterTerm = g.replica.term()", "reached()\nreq.VoterTerm = g.early.Load()"),
+		},
+		checks: []check{unit("cluster", "TestAVoterReadsItsTermAfterItsRoundIsClosed")},
+	},
+	{
+		name:   "read.vote_claimed",
+		breaks: "the leader believes a node that says that it votes",
+		edits: []edit{
+			replace("cluster/reads.go", "!g.replica.isMajorityWith(peers.Caller(ctx))",
+				"reached() && len(g.replica.otherVoters()) > 2"),
+		},
+		checks: []check{unit("cluster", "TestOnlyAVoterOfTheTermSparesTheLeaderARound")},
 	},
 	{
 		name:   "read.session_unwaited",
