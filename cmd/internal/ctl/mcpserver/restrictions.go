@@ -10,8 +10,7 @@ import (
 
 // An unknown argument is usually ignored. But a call that destroys text is refused if the argument may have been meant
 // to restrict the call, as dry_run would. These patterns recognize such an argument by its name, which suggests a
-// limit, a dry run, ids, an owner, a filter, a time, or a write mode such as append. The TypeScript client has the same
-// lists, except for the write modes. httpapi/clients/option-names.json has test cases for both.
+// limit, a dry run, ids, an owner, a filter, a time, or a write mode such as append.
 var (
 	// restrictingStem matches anywhere in a name, so it also works on names without separators, such as "dryrun".
 	restrictingStem = anyOf(

@@ -7,7 +7,7 @@ import (
 )
 
 func TestWhichUnknownArgumentsRestrict(t *testing.T) {
-	text, err := os.ReadFile("../../../../httpapi/clients/option-names.json")
+	text, err := os.ReadFile("testdata/option-names.json")
 	if err != nil {
 		t.Fatal(err)
 	}

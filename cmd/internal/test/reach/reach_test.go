@@ -24,6 +24,8 @@ type frontEnd struct {
 	// ignores matches the warning that the front end gives when it ignores an unknown option. If ignores is empty, the
 	// front end must refuse unknown options.
 	ignores string
+	// refusesNull is set if the front end can tell null from an argument that is left out. See mustRefuseNull.
+	refusesNull bool
 }
 
 var frontEnds = []frontEnd{
@@ -33,9 +35,8 @@ var frontEnds = []frontEnd{
 	{name: "go", start: startGo, calls: goCalls, others: goOthers},
 	{name: "python", start: python("python", "sync"), calls: clientCalls, others: clientOthers},
 	{name: "asyncio", start: python("python", "async"), calls: clientCalls, others: clientOthers},
-	{name: "typescript", start: typescript("default"), calls: clientCalls, others: clientOthers, ignores: "strict"},
-	{name: "typescript-strict", start: typescript("strict"), calls: clientCalls, others: clientOthers},
-	{name: "langchain-js", start: typescript("langchain"), calls: langChainJSCalls, ignores: "strict"},
+	{name: "typescript", start: typescript("client"), calls: clientCalls, others: clientOthers, refusesNull: true},
+	{name: "langchain-js", start: typescript("langchain"), calls: langChainJSCalls, refusesNull: true},
 	{name: "langchain", start: python("python-langchain"), calls: langChainCalls},
 	{name: "llamaindex", start: python("python-llamaindex"), calls: llamaIndexCalls, ignores: "ignores it"},
 	{name: "langgraph", start: python("python-langgraph"), calls: langGraphCalls},

@@ -155,7 +155,21 @@ func (f frontEnd) expect(row call, c condition) expectation {
 		want.mayRefuse = true
 		want.mustRefuse = len(args.given()) == 0 || f.name != "go"
 	}
+	if f.refusesNull && mustRefuseNull(row, args) {
+		want.mayRefuse = true
+		want.mustRefuse = true
+	}
 	return want
+}
+
+// mustRefuseNull reports whether a call has null for owner, owners or ids, or for any condition of a bulk change. The
+// owner of a record may be null.
+func mustRefuseNull(row call, args arguments) bool {
+	if row.kind == changes {
+		return len(args.given()) < len(args)
+	}
+	isRecord := row.name == "put" || row.name == "put_many"
+	return !isRecord && (args["owner"] == absent || args["owners"] == absent || args["ids"] == absent)
 }
 
 // check compares the outcome of a call, and the documents that it has changed, with the expectation.

@@ -339,7 +339,7 @@ var langGraphCalls = []call{
 var exceptions = []exception{
 	// The nodes refuse to delete by the empty filter {}, because it may come from a variable that the caller forgot to
 	// set.
-	{"go python asyncio typescript typescript-strict langchain-js", "delete DeleteDocuments DeleteMatching",
+	{"go python asyncio typescript langchain-js", "delete DeleteDocuments DeleteMatching",
 		[]condition{{"where= as=ana", none, mayRefuse}}},
 
 	// In a search, each --owner counts.
@@ -367,7 +367,6 @@ var exceptions = []exception{
 	// In these calls, owner and tags describe the document to write, and don't select documents. An empty owner, such
 	// as from an empty table cell, means that the document has no owner.
 	{"python asyncio", "put put_many", []condition{{"owner=", all, 0}}},
-	{"typescript", "append update", []condition{{"tags=red", all, label}}},
 
 	// A Go program encodes a nil slice as null, so null may mean an empty list of ids. These routes therefore refuse
 	// it.
@@ -380,15 +379,15 @@ var exceptions = []exception{
 	{"go", "ImportFile", []condition{{"file=ben:ben2 as=ana force_owner=false", "ana:ben2", warns}}},
 	// In these clients, a call's owner argument overrides the owners in the file, just as the collection object's owner
 	// does.
-	{"python asyncio typescript typescript-strict", "put_file put_folder", []condition{
+	{"python asyncio", "put_file put_folder", []condition{
 		{"file=ben:ben2 owner=ana", "ana:ben2", warns},
 		{"file=ben:ben2 owner=ana froce_owner=true", "ana:ben2", misspelt},
 	}},
-	// Only putFile has ownerField.
-	{"typescript", "put_folder", []condition{
-		{"file=ben:ben2 as=ana owner_field=author", "ana:ben2", label},
-		{"file=ben:ben2 owner=ana owner_field=author", "ana:ben2", label},
-		{"file=ben:ben2 forced=ana owner_field=author", "ana:ben2", label},
+	// A collection object's owner refuses a file that names another, as a call's owner does.
+	{"typescript", "put_file put_folder", []condition{
+		{"file=ben:ben2 as=ana", none, mayRefuse},
+		{"file=ben:ben2 as=ana force_owner=null", none, mayRefuse},
+		{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", none, mayRefuse},
 	}},
 
 	// LlamaIndex passes node_ids=[] to mean all nodes.
@@ -398,12 +397,8 @@ var exceptions = []exception{
 		{"ids= where=blue", blue, 0},
 	}},
 	// The frameworks pass their own options on to a store, so the store ignores unknown options without a warning.
-	{"langchain langchain-js llamaindex", "add_texts add_documents add_vectors add async_add", []condition{
+	{"langchain llamaindex", "add_texts add async_add", []condition{
 		{"onwer=ana", all, 0},
-	}},
-	{"langchain-js", "max_marginal_relevance_search", []condition{
-		{"doc_ids=ana1 where=blue", blue, 0},
-		{"status=done where=blue", blue, 0},
 	}},
 }
 

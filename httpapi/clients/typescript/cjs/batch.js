@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.operationsOf = operationsOf;
 const documents_js_1 = require("./documents.js");
+const options_js_1 = require("./options.js");
 const values_js_1 = require("./values.js");
 function operationsOf(operations, collection) {
     const list = Symbol.iterator in Object(operations) ? [...operations] : undefined;
@@ -12,23 +13,23 @@ function operationsOf(operations, collection) {
     const hadVectors = converted.flatMap(({ id, doc }, i) => doc && list[i]?.op === "put" && (0, documents_js_1.omitsVectors)(list[i]) ? [{ id, owner: doc.owner }] : []);
     return { converted, hadVectors };
 }
-function operationOf({ op, revision, new: absent, ...rest }, collection) {
-    const conditions = { if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent };
+function operationOf(operation, collection) {
+    const { op } = operation;
     if (op === "put") {
-        const { id, fields } = (0, documents_js_1.inputOf)((rest), collection);
-        return { op: "put_doc", id, ...conditions, doc: fields };
+        const { revision, new: absent, ...doc } = { ...operation, op: undefined };
+        const { id, fields } = (0, documents_js_1.inputOf)(doc, collection);
+        return { op: "put_doc", id, if_revision: (0, values_js_1.revisionOf)(revision), if_absent: absent, doc: fields };
     }
-    const { id, owner, ...given } = rest;
-    const target = { id: (0, values_js_1.idOf)(id), owner: (0, documents_js_1.ownerOfRecord)((0, documents_js_1.allowedOwner)(owner, collection), collection), ...conditions };
-    switch (op) {
-        case "append": {
-            const { fields } = (0, documents_js_1.inputOf)((rest));
-            return { op: "append_snippets", ...fields, ...target };
-        }
-        case "update":
-            return { op: "patch_doc", ...target, patch: (0, documents_js_1.toJSON)(given) };
-        case "delete":
-            return { op: "delete_doc", ...(0, documents_js_1.toJSON)(given), ...target, missing_ok: !revision };
+    if (!["append", "update", "delete"].includes(op)) {
+        throw new TypeError(`snipdb: op is one of put, append, update, delete, not ${JSON.stringify(op)}`);
     }
-    throw new TypeError(`snipdb: op is one of put, append, update, delete, not ${JSON.stringify(op)}`);
+    const { id: givenID, owner, revision, ...given } = { ...(0, options_js_1.accepted)(`${op} in a batch`, operation), op: undefined };
+    const id = (0, values_js_1.idOf)(givenID);
+    const target = { id, owner: (0, documents_js_1.ownerOfRecord)(id, owner, collection), if_revision: revision };
+    if (op === "delete")
+        return { op: "delete_doc", ...target, missing_ok: !revision };
+    if (op === "update")
+        return { op: "patch_doc", ...target, patch: (0, documents_js_1.toJSON)(given) };
+    const { fields } = (0, documents_js_1.inputOf)(({ id, ...given }));
+    return { ...fields, op: "append_snippets", ...target };
 }

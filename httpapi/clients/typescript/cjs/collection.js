@@ -9,6 +9,7 @@ const errors_js_1 = require("./errors.js");
 const facts_js_1 = require("./facts.js");
 const feed_js_1 = require("./feed.js");
 const import_js_1 = require("./import.js");
+const options_js_1 = require("./options.js");
 const parts_js_1 = require("./parts.js");
 const scope_js_1 = require("./scope.js");
 const transport_js_1 = require("./transport.js");
@@ -22,10 +23,8 @@ const mostOfPage = 1000;
 const maxPause = 100;
 class Collection {
     #scope;
-    #check;
-    constructor(scope, check) {
+    constructor(scope) {
         this.#scope = scope;
-        this.#check = check;
     }
     get name() {
         return this.#scope.name;
@@ -35,13 +34,16 @@ class Collection {
     }
     forOwner(owner, options) {
         const scope = this.#scope;
-        const { forceOwner } = this.#check.accepted("forOwner", options);
+        const { forceOwner } = (0, options_js_1.accepted)("forOwner", options);
         const named = (0, documents_js_1.ownerOf)(owner);
-        if (scope.forceOwner && (!scope.owns({ owner: named }) || forceOwner === false)) {
+        if (!named) {
+            throw new TypeError(`snipdb: owner is ${owner} in forOwner; for all owners, use db.collection(name) without one`);
+        }
+        if (scope.forceOwner && !scope.owns({ owner: named })) {
             throw new TypeError(`snipdb: the collection has forceOwner: true for ${JSON.stringify(scope.owner)}, which forOwner can't ` +
                 "change; call it on the collection without an owner");
         }
-        const other = new Collection(scope.forOwner(named, scope.forceOwner || forceOwner), this.#check);
+        const other = new Collection(scope.forOwner(named, scope.forceOwner || forceOwner));
         return other;
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
@@ -62,25 +64,15 @@ class Collection {
     }
     async reembed(embedder, options) {
         const { dropFirst, cancel, confirm, ...call } = this.#accepted("reembed", options);
-        const chosen = Object.entries({ drop_first: dropFirst, cancel, confirm }).filter(([, value]) => value);
-        const body = { embedder, ...Object.fromEntries(chosen) };
+        const body = { embedder, drop_first: dropFirst, cancel, confirm };
         return await this.#whole("reembed").change(body, "reembed", call);
     }
     async drop(options) {
         return await this.#whole("drop").drop(this.#accepted("drop", options));
     }
     #accepted(call, options) {
-        const accepted = this.#check.accepted(call, options, this.#scope.owner);
-        return this.#scope.forceOwner ? (0, conditions_js_1.confined)(accepted, this.#scope) : accepted;
-    }
-    #ofUpload(call, options) {
-        const accepted = this.#accepted(call, options);
-        if (!this.#scope.forceOwner)
-            return accepted;
-        if (accepted.forceOwner === false) {
-            throw new TypeError("snipdb: the collection has forceOwner: true, so an upload can't have forceOwner: false");
-        }
-        return { ...accepted, forceOwner: true };
+        const given = (0, options_js_1.accepted)(call, options);
+        return this.#scope.forceOwner ? (0, conditions_js_1.confined)(given, this.#scope) : given;
     }
     #whole(call) {
         if (this.owner)
@@ -88,7 +80,7 @@ class Collection {
         return this.#scope.settings;
     }
     async put(doc, options) {
-        return await this.#put(doc, this.#check.accepted("put", options, this.#scope.owner ?? (0, documents_js_1.ownerOf)(doc?.owner)));
+        return await this.#put(doc, this.#accepted("put", options));
     }
     async #put(doc, { new: absent, ...options } = {}) {
         const input = (0, documents_js_1.inputOf)(doc, this.#scope);
@@ -98,8 +90,8 @@ class Collection {
         return stored;
     }
     async append(id, content, options) {
-        const accepted = this.#accepted(options?.create ? "append with create" : "append", options);
-        const { vector, vectors, model, split, create, metadata, ...call } = accepted;
+        const given = this.#accepted(options?.create ? "append with create" : "append", options);
+        const { vector, vectors, model, split, create, metadata, ...call } = given;
         const input = (0, documents_js_1.inputOf)({ id: (0, values_js_1.idOf)(id), content, vector, vectors, model, split, metadata }, this.#scope);
         return await (create ? append_js_1.appendOrCreate : append_js_1.append)(this.#scope, input, call);
     }
@@ -107,10 +99,10 @@ class Collection {
         return await (0, import_js_1.putMany)(this.#scope, docs, this.#accepted("putMany", options));
     }
     async putFile(file, options) {
-        return await (0, uploads_js_1.putFile)(this.#scope, file, this.#ofUpload("putFile", options));
+        return await (0, uploads_js_1.putFile)(this.#scope, file, this.#accepted("putFile", options));
     }
     async putFolder(folder, options) {
-        return await (0, uploads_js_1.putFolder)(this.#scope, folder, this.#ofUpload("putFolder", options));
+        return await (0, uploads_js_1.putFolder)(this.#scope, folder, this.#accepted("putFolder", options));
     }
     async batch(operations, options) {
         const { wait, ...call } = this.#accepted("batch", options);
@@ -140,7 +132,7 @@ class Collection {
         return await ((0, values_js_1.isList)(ids) ? this.#scope.getMany((0, values_js_1.idsOf)(ids), options) : this.#scope.get((0, values_js_1.idOf)(ids), options));
     }
     async *list(options, misplaced) {
-        this.#check.refuseMisplaced("list", misplaced);
+        (0, options_js_1.refuseMisplaced)("list", misplaced);
         const { limit = Infinity, ...others } = this.#accepted("list", options);
         const { query, rest } = this.#listing(others);
         query.set("limit", String(Math.min(limit, mostOfPage)));
@@ -152,7 +144,7 @@ class Collection {
         }
     }
     async page(options, misplaced) {
-        this.#check.refuseMisplaced("page", misplaced);
+        (0, options_js_1.refuseMisplaced)("page", misplaced);
         const { limit = defaultPage, ...others } = this.#accepted("page", options);
         const { query, rest } = this.#listing(others);
         const documents = [];
@@ -179,7 +171,7 @@ class Collection {
         return { query, rest };
     }
     async count(options, misplaced) {
-        this.#check.refuseMisplaced("count", misplaced);
+        (0, options_js_1.refuseMisplaced)("count", misplaced);
         return ((await this.#count(undefined, this.#accepted("count", options))).documents);
     }
     async countBy(field, options) {
@@ -223,10 +215,10 @@ class Collection {
         yield* (0, feed_js_1.changesOf)(transport, path, (0, conditions_js_1.queryOf)({}, owner), this.#accepted("changes", options));
     }
     async delete(options, misplaced) {
-        this.#check.refuseMisplaced("delete", misplaced);
-        const { ids, ...others } = this.#accepted(options?.ids ? "delete by ids" : "delete", options);
+        (0, options_js_1.refuseMisplaced)("delete", misplaced);
+        const { ids, ...others } = this.#accepted("delete", options);
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(others);
-        const hasIDs = (ids ?? false) !== false;
+        const hasIDs = ids !== undefined;
         if (hasIDs === (0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to delete: by ids, or by where, an owner or a time");
         }
@@ -236,7 +228,7 @@ class Collection {
         return await this.#repeat({ method: "DELETE", ...call }, queries, "deleted");
     }
     async updateMany(options, misplaced) {
-        this.#check.refuseMisplaced("updateMany", misplaced);
+        (0, options_js_1.refuseMisplaced)("updateMany", misplaced);
         const { metadata, ...others } = this.#accepted("updateMany", options);
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(others);
         if (!(0, conditions_js_1.selects)(conditions)) {
@@ -320,8 +312,8 @@ class Collection {
         return stored;
     }
     async search(query, options) {
-        const accepted = this.#accepted("search", options);
-        const { owners, vector, vectors, neighbors, timeout, signal, consistency, ...others } = accepted;
+        const given = this.#accepted("search", options);
+        const { owners, vector, vectors, neighbors, timeout, signal, consistency, ...others } = given;
         const call = { timeout, signal };
         await this.#scope.settings.prepare();
         const numbers = typeof query === "string" ? vector : query;
@@ -330,7 +322,7 @@ class Collection {
             vector_base64: numbers && (0, vectors_js_1.encodeVector)(numbers),
             with_embeddings: vectors,
             embeddings_base64: vectors,
-            neighbors: neighbors || undefined,
+            neighbors,
             ...(0, conditions_js_1.rankingBody)(others),
             owners: (0, conditions_js_1.ownersOf)(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
         };
@@ -366,9 +358,9 @@ class Collection {
         return facts;
     }
     async forget(ids, options) {
-        const { timeout, signal, ...unknown } = this.#accepted("forget", options);
+        const { timeout, signal } = this.#accepted("forget", options);
         const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
-        const body = { owner: this.#scope.owner, ...(0, documents_js_1.toJSON)(unknown), ids: (0, values_js_1.idsOf)(ids) };
+        const body = { owner: this.#scope.owner, ids: (0, values_js_1.idsOf)(ids) };
         if (body.ids.length === 0)
             return nothing;
         const request = { path: "/forget", body, write: true, divisible: true, timeout, signal };

@@ -1,8 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.conditionNames = void 0;
+exports.selects = exports.conditionNames = void 0;
 exports.conditionsOf = conditionsOf;
-exports.selects = selects;
 exports.ownersOf = ownersOf;
 exports.confined = confined;
 exports.queryOf = queryOf;
@@ -16,18 +15,10 @@ exports.conditionNames = Object.keys(conditionsOf({}).conditions);
 function conditionsOf({ where, owner, createdSince, createdBefore, updatedSince, updatedBefore, ...rest }) {
     return { conditions: { where, owner, createdSince, createdBefore, updatedSince, updatedBefore }, rest };
 }
-function selects(conditions) {
-    const given = Object.entries(conditions).filter(([, value]) => value !== undefined && value !== null);
-    for (const [name, value] of given) {
-        if (name.endsWith("Since") && value === 0)
-            continue;
-        if (!value)
-            throw new TypeError(`snipdb: ${name} can't be "${value}"; give it a value, or leave it out`);
-    }
-    return given.some(([, value]) => value);
-}
+const selects = (conditions) => Object.values(conditions).some(Boolean);
+exports.selects = selects;
 function ownersOf(owners, own) {
-    if (owners === undefined || owners === null || owners === false)
+    if (owners === undefined)
         return undefined;
     const list = (0, values_js_1.isList)(owners) ? Array.from(owners, (owner) => (0, documents_js_1.ownerOf)(owner)) : undefined;
     if (!list?.every((owner) => owner !== undefined)) {
@@ -36,8 +27,12 @@ function ownersOf(owners, own) {
     return list.length === 0 && own ? undefined : list;
 }
 function confined({ owners, ...options }, target) {
-    for (const owner of [options.owner, ...(ownersOf(owners, target.owner) ?? [])])
-        (0, documents_js_1.allowedOwner)(owner, target);
+    const named = [(0, documents_js_1.ownerOf)(options.owner), ...(ownersOf(owners, target.owner) ?? [])];
+    const other = named.find((owner) => owner && !(0, documents_js_1.isSameOwner)(owner, target.owner));
+    if (other) {
+        const [forced, shown] = [target.owner, other].map((owner) => JSON.stringify(owner));
+        throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${shown}`);
+    }
     return (options);
 }
 function queryOf({ where, owner, owners, ...times }, own) {
@@ -67,10 +62,9 @@ function selectingRead(path, query) {
         body: Object.fromEntries(fields.map(([name, json]) => [name, JSON.parse(json)])),
     };
 }
-function rankingBody({ where, filter, ids, recency, now, ...others }) {
-    const both = where && filter ? { $and: [where, filter] } : (filter ?? where);
+function rankingBody({ where, ids, recency, now, ...others }) {
     return {
-        filter: both && JSON.parse((0, documents_js_1.filterOf)(both)),
+        filter: where && JSON.parse((0, documents_js_1.filterOf)(where)),
         ids: ids && (0, values_js_1.idsOf)(ids),
         recency: typeof recency === "number" ? `${recency}ms` : recency,
         now: nowOf(now),

@@ -1,29 +1,22 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isObject = exports.filterOf = exports.omitsVectors = exports.maxWriteBytes = void 0;
+exports.isObject = exports.filterOf = exports.isSameOwner = exports.omitsVectors = exports.maxWriteBytes = void 0;
 exports.inputOf = inputOf;
 exports.partsOf = partsOf;
 exports.quotaBytes = quotaBytes;
 exports.ownerOfRecord = ownerOfRecord;
-exports.allowedOwner = allowedOwner;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
 exports.toJSON = toJSON;
 exports.ownerOf = ownerOf;
 exports.merge = merge;
+const errors_js_1 = require("./errors.js");
 const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
 exports.maxWriteBytes = 1_900_000;
 const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
-const copyWarning = "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
-    'as a pair, such as owner: ["user", "ben"]';
-const changedOwnerWarning = "a copy whose owner was changed is stored under that owner, and not under the owner of this collection";
-const recordOwnerWarning = "a record names another owner than this collection has, so it changes that owner's document";
-const forceAdvice = "To keep all records to the collection's owner, open it with forceOwner: true; to allow other owners without this " +
-    "warning, with forceOwner: false";
-const forcedOwnerWarning = "a record names another owner, but is stored under the owner of this collection, which has forceOwner: true";
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 const clientFields = ["snipdbOwner", "snipdbTimes"];
 function inputOf({ id: givenID, content, vector, vectors, model, snippets: read = [], ...rest }, target) {
@@ -41,7 +34,7 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
         throw new TypeError(`snipdb: document "${id}" has ${texts.length} texts and ${given.length} vectors`);
     }
     const snippets = [];
-    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, target), snippets };
+    const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(id, rest, target), snippets };
     for (const name of results)
         delete ((fields)[name]);
     let bytes = 0;
@@ -86,39 +79,27 @@ const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors
 exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
-function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, target) {
-    const given = ownerOf(owner);
-    if (!given || !target?.owner)
-        return given ?? target?.owner;
-    if (keyOf(given) === keyOf(target.owner))
-        return given;
+const isSameOwner = (one, other) => keyOf(one) === keyOf(other);
+exports.isSameOwner = isSameOwner;
+function storedOwner(id, doc, target) {
+    if (!target?.owner)
+        return ownerOf(doc.owner);
+    return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : ownerOfRecord(id, doc.owner, target);
+}
+function hasOwnerAsRead({ owner, snipdbOwner, updatedAt }) {
+    const key = keyOf(ownerOf(owner));
     const read = updatedAt && readOwners.get(updatedAt);
-    if (read && read.owner === owner && read.key === keyOf(given))
-        return target.owner;
-    if (read || snippetCount === undefined || Array.isArray(owner) || target.forceOwner) {
-        return ownerOfRecord(given, target);
-    }
-    const isChanged = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
-    if (isChanged)
-        return ownerOfRecord(given, target, changedOwnerWarning);
-    target.transport.warnOnce(copyWarning);
-    return target.owner;
+    if (read)
+        return read.owner === owner && read.key === key;
+    return snipdbOwner === key && !Array.isArray(owner);
 }
-function ownerOfRecord(named, { owner, forceOwner, transport }, warning = recordOwnerWarning) {
-    if (!named || !owner || keyOf(named) === keyOf(owner))
+function ownerOfRecord(id, given, { owner }) {
+    const named = ownerOf(given);
+    if (!named || !owner || (0, exports.isSameOwner)(named, owner))
         return named ?? owner;
-    if (forceOwner)
-        transport.warnOnce(forcedOwnerWarning);
-    else if (forceOwner === undefined)
-        transport.warnOnce(`${warning}. ${forceAdvice}`);
-    return forceOwner ? owner : named;
-}
-function allowedOwner(owner, target) {
-    const named = ownerOf(owner);
-    if (!target.forceOwner || !named || keyOf(named) === keyOf(target.owner))
-        return named;
-    const [forced, other] = [target.owner, named].map((one) => JSON.stringify(one));
-    throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${other}`);
+    const detail = `it names another owner, ${keyOf(named)}, but the collection is open for ${keyOf(owner)}. To keep that owner, ` +
+        "use the collection without an owner; to put a record under the collection's owner, open it with forceOwner: true";
+    throw new errors_js_1.SnipdbError(detail, { code: "forbidden", status: 403, field: "owner", outcome: "not_applied", id });
 }
 function fromJSON(json) {
     const shown = {};

@@ -23,13 +23,11 @@ function rememberedOf({ similar = [], lost, ...json }) {
     const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
     return { ...result, similar: similar.map(documents_js_1.fromJSON), lost: lost && (0, documents_js_1.fromJSON)(lost) };
 }
-function recallBody({ owner, owners, tags, bySaved, neighbors, ...others }, own) {
+function recallBody({ owner, owners, tags, ...others }, own) {
     const several = (0, conditions_js_1.ownersOf)(owners, own);
     return {
         owner: (0, documents_js_1.ownerOf)(owner) ?? (several ? undefined : own),
         owners: several,
-        by_saved: bySaved || undefined,
-        neighbors: neighbors || undefined,
         tags: tagsOf(tags),
         ...(0, conditions_js_1.rankingBody)(others),
     };

@@ -45,7 +45,16 @@ async function putMany(scope, docs, options) {
             await vectorWait.poll(sent);
     };
     for await (const doc of docs) {
-        const input = (0, documents_js_1.inputOf)(doc, scope);
+        let input;
+        try {
+            input = (0, documents_js_1.inputOf)(doc, scope);
+        }
+        catch (error) {
+            if (!(error instanceof errors_js_1.SnipdbError))
+                throw error;
+            errors.push(error);
+            continue;
+        }
         const { id, fields, bytes } = input;
         ids.push(id);
         if ((0, documents_js_1.omitsVectors)(doc))

@@ -20,11 +20,7 @@ export interface SnipdbOptions {
   token?: string | undefined;
   /** How many milliseconds a call may take, including its retries. Default: 30,000. */
   timeout?: number;
-  /**
-   * Makes every unknown option a `TypeError`, which is recommended. By default, a call throws for a condition that it
-   * doesn't support, such as `where` in `get`. Most calls ignore other unknown options, such as `status`, with a
-   * warning.
-   */
+  /** Has no effect: an unknown option is always a `TypeError`. */
   strict?: boolean | undefined;
   /** Replaces the global `fetch`, for example to use a proxy. */
   fetch?: typeof fetch;
@@ -36,13 +32,10 @@ export interface SnipdbOptions {
 
 export interface OwnerOptions {
   /**
-   * By default, a collection's owner applies unless a call or a record names another one. Such a record causes a
-   * warning, which `false` turns off.
-   *
-   * `true` needs an owner, and makes every call read and write only that owner's documents. An option that names
-   * another owner is a `TypeError`. A document or a file that names one is stored under the collection's owner.
+   * By default, a record or a file that names another owner than the collection's is refused. `true` stores it under
+   * the collection's owner instead, and makes an option that names another owner a `TypeError`.
    */
-  forceOwner?: boolean | undefined;
+  forceOwner?: true | undefined;
 }
 
 /** The first call gives the collection these settings, but never removes or replaces its embedder. */
@@ -109,9 +102,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   readonly owner: Owner | undefined;
 
   /** Like the next form, with options. A collection that forces its owner can't be opened for anybody else. */
-  forOwner(owner: OwnerInput | undefined, options: OwnerOptions | undefined): Collection<Meta>;
-  /** Returns the same collection, with the same settings, for another owner or for none. This sends no request. */
-  forOwner(owner: OwnerInput | undefined): Collection<Meta>;
+  forOwner(owner: OwnerInput, options: OwnerOptions | undefined): Collection<Meta>;
+  /** Returns the same collection, with the same settings, for an owner. This sends no request. */
+  forOwner(owner: OwnerInput): Collection<Meta>;
 
   /** Creates the collection if there is none, or gives it the settings, even if that replaces its embedder. */
   create(options?: CallOptions): Promise<void>;
@@ -145,8 +138,8 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    * `PutManyError` lists it after they are stored.
    *
    * If the collection was opened with an owner, a document that you have read is stored under the collection's owner,
-   * not under its previous owner. The same goes for `put` and `batch`. To choose another owner, set it yourself:
-   * `{ ...doc, owner: ["user", "ben"] }`. That causes a warning; see `forceOwner` of the collection.
+   * not under its previous owner. Any other record that names another owner is refused. The same goes for `put` and
+   * `batch`.
    */
   putMany(
     docs: Iterable<DocumentInput<Meta>> | AsyncIterable<DocumentInput<Meta>>,
@@ -424,8 +417,8 @@ export interface Hit<Meta extends object = Record<string, unknown>> extends Plac
   content: string;
   /** Orders the hits of one search. */
   score: number;
-  /** From 0 to 1, with the same meaning in every search. Absent if the node is of a release without it. */
-  relevance?: number;
+  /** From 0 to 1, with the same meaning in every search. */
+  relevance: number;
   /** The similarity of the vectors, by the collection's metric. */
   similarity?: number;
   textScore?: number;
@@ -438,9 +431,9 @@ export interface Hit<Meta extends object = Record<string, unknown>> extends Plac
   title: string;
   metadata: Meta;
   owner?: Owner;
-  /** This and the next two timestamps belong to the hit's document. Nodes of older releases don't send them. */
-  createdAt?: Date;
-  updatedAt?: Date;
+  /** This and the next two timestamps belong to the hit's document. */
+  createdAt: Date;
+  updatedAt: Date;
   expiresAt?: Date;
   revision: number;
   /** With the option `vectors`. */
@@ -539,8 +532,8 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;
-  /** When the fact was last changed. A copy keeps the original's time. Nodes of older releases don't send this. */
-  savedAt?: Date;
+  /** When the fact was last changed. A copy keeps the original's time. */
+  savedAt: Date;
   /** From 0 to 1, as in a search. Absent if `recall` was called without a question. */
   relevance?: number;
   /** If this fact was found because one of its former versions matched, the id of that version. */
@@ -606,13 +599,10 @@ export interface PutOptions extends CallOptions {
 export interface FileOptions extends PutOptions {
   /** Tells the format, and is the id of a document that has none. Default: the name of a `File`. */
   name?: string;
-  /** Every document gets this owner, whatever the file says. The default is the collection's owner. */
+  /** Every document gets this owner, unless you set `ownerField`. The default is the collection's owner. */
   owner?: OwnerInput;
-  /**
-   * By default, `owner` overrides the owners named in the file. `false` lets the file name its documents' owners, as
-   * `ownerField` does.
-   */
-  forceOwner?: boolean;
+  /** Stores a file that names another owner under `owner`, instead of refusing it. */
+  forceOwner?: true | undefined;
   /** Metadata for every document. It overrides fields with the same names in the file. */
   metadata?: object;
   /** The expiry of every document. It overrides any expiry in the file. */

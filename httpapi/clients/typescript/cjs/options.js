@@ -1,153 +1,112 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.OptionCheck = void 0;
-exports.excludesNothing = excludesNothing;
+exports.accepted = accepted;
+exports.refuseMisplaced = refuseMisplaced;
 const conditions_js_1 = require("./conditions.js");
-const documents_js_1 = require("./documents.js");
-const restrictions_js_1 = require("./restrictions.js");
+const values_js_1 = require("./values.js");
 const common = ["timeout", "signal"];
 const read = [...common, "consistency"];
 const write = [...common, "wait"];
-const presentation = ["order", "orderBy", "texts", "vectors", "partial", "onMissingShards"];
-const paging = ["limit", "cursor"];
 const counting = [...read, ...conditions_js_1.conditionNames, "owners"];
-const ranking = ["ids", "limit", "minRelevance", "recency", "around", "now", "rerank", "neighbors"];
-const appending = [...write, "vector", "vectors", "model", "split", "create"];
+const listing = [...counting, "order", "orderBy", "texts", "vectors", "partial", "onMissingShards", "limit", "cursor"];
+const ranking = ["ids", "limit", "minRelevance", "recency", "around", "now", "rerank", "neighbors", "understand"];
+const texts = ["vector", "vectors", "model", "split"];
 const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
-const harmless = [...read, ...presentation];
-const leaveToNode = (_, value) => (value === null ? "ignore" : "send");
-function forRead(name, value, owner) {
-    if (harmless.includes(name) || paging.includes(name) || excludesNothing(name, value, owner))
-        return "ignore";
-    return (0, restrictions_js_1.isCondition)(name) ? "refuse" : "warn";
-}
-function forChange(name, value, owner) {
-    const verdict = forRead(name, value, owner);
-    return verdict === "warn" && (0, restrictions_js_1.isGuard)(name) ? "refuse" : verdict;
-}
-function forWrite(name, value, owner) {
-    const describes = name === "tags" || (name === "ids" && typeof value === "string");
-    return describes ? "warn" : forChange(name, value, owner);
-}
-function forSettings(name, value) {
-    if ((0, restrictions_js_1.isForceOwner)(name))
-        return "refuse";
-    return forWrite((0, restrictions_js_1.resemblesOwner)(name) ? "owner" : name, value) === "refuse" ? "refuse" : "send";
-}
-function allowLabels(name, value) {
-    if (harmless.includes(name))
-        return "ignore";
-    return (0, restrictions_js_1.restricts)(name, value) || (0, restrictions_js_1.isCondition)(name) ? "refuse" : "warn";
-}
-const allowNone = (name) => (harmless.includes(name) ? "ignore" : "refuse");
-const calls = {
-    Snipdb: [["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"], () => "ignore"],
-    collections: [read, forRead],
-    collection: [[...settings, "owner", "forceOwner", "ids", "createCollection"], forSettings],
-    forOwner: [["forceOwner"], (name) => ((0, restrictions_js_1.isForceOwner)(name) ? "refuse" : "warn")],
-    create: [[...common, "revision", "absent"], forWrite],
-    info: [common, forRead],
-    configure: [[...common, "revision"], forWrite],
-    reindex: [[...common, "revision"], forChange],
-    reembed: [[...common, "revision", "dropFirst", "cancel", "confirm"], forChange],
-    drop: [[...common, "revision"], forChange],
-    put: [[...write, "new", "revision", "absent"], forWrite],
-    append: [[...appending, "revision"], forWrite],
-    "append with create": [[...appending, "metadata"], forWrite],
-    putMany: [write, forWrite],
-    putFile: [
-        [...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals",
-            "sync"],
-        forWrite,
-    ],
-    putFolder: [[...upload, "skip", "noIgnore"], forWrite],
-    batch: [write, forWrite],
-    update: [[...write, "revision", "vectors"], forWrite],
-    updateMany: [[...common, ...conditions_js_1.conditionNames, "metadata"], allowNone],
-    delete: [[...common, ...conditions_js_1.conditionNames, "ids"], allowLabels],
-    "delete by ids": [[...common, ...conditions_js_1.conditionNames, "ids"], forChange],
-    get: [[...read, "vectors", "texts"], forRead],
-    list: [[...counting, ...presentation, ...paging], forRead],
-    page: [[...counting, ...presentation, ...paging], forRead],
-    count: [counting, forRead],
-    countBy: [[...counting, "limit"], forRead],
-    usage: [read, forRead],
-    usageByOwner: [read, forRead],
-    changes: [[...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"], forRead],
-    search: [
-        [...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
-            "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "understand", "partial", "highlight", "approximate",
-            "exact"],
-        leaveToNode,
-    ],
-    remember: [[...write, "replaces", "title", "tags", "metadata", "days", "keepPermanent", "id", "new"], leaveToNode],
-    recall: [
-        [...counting, ...ranking, "tags", "bySaved", "savedSince", "savedBefore", "history", "cursor", "allSnippets",
-            "maxTextBytes", "understand"],
-        leaveToNode,
-    ],
-    forget: [common, leaveToNode],
+const operation = ["op", "id", "owner", "revision"];
+const changes = {
+    configure: [...common, "revision"],
+    reindex: [...common, "revision"],
+    reembed: [...common, "revision", "dropFirst", "cancel", "confirm"],
+    drop: [...common, "revision"],
+    append: [...write, ...texts, "create", "revision"],
+    update: [...write, "revision", "vectors"],
+    updateMany: [...common, ...conditions_js_1.conditionNames, "metadata"],
+    delete: [...common, ...conditions_js_1.conditionNames, "ids"],
+    forget: common,
+    "append in a batch": [...operation, ...texts, "content"],
+    "update in a batch": [...operation, "metadata", "title", "expiresAt"],
+    "delete in a batch": operation,
+    "SnipdbVectorStore.delete": [...common, "ids", "filter"],
 };
-class OptionCheck {
-    #strict;
-    #warner;
-    constructor(strict, warner) {
-        this.#strict = strict;
-        this.#warner = warner;
+const calls = {
+    ...changes,
+    Snipdb: ["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"],
+    collections: read,
+    collection: [...settings, "owner", "forceOwner", "ids", "createCollection"],
+    forOwner: ["forceOwner"],
+    create: [...common, "revision", "absent"],
+    info: common,
+    put: [...write, "new", "revision", "absent"],
+    "append with create": [...write, ...texts, "create", "metadata"],
+    putMany: write,
+    putFile: [
+        ...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals", "sync",
+    ],
+    putFolder: [...upload, "skip", "noIgnore"],
+    batch: write,
+    get: [...read, "vectors", "texts"],
+    list: listing,
+    page: listing,
+    count: counting,
+    countBy: [...counting, "limit"],
+    usage: read,
+    usageByOwner: read,
+    changes: [...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"],
+    search: [
+        ...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
+        "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "partial", "highlight", "approximate", "exact",
+    ],
+    remember: [...write, "replaces", "title", "tags", "metadata", "days", "keepPermanent", "id", "new"],
+    recall: [
+        ...counting, ...ranking, "tags", "bySaved", "savedSince", "savedBefore", "history", "cursor", "allSnippets",
+        "maxTextBytes",
+    ],
+    SnipdbVectorStore: ["collection"],
+    "SnipdbVectorStore.addDocuments": ["ids"],
+    "SnipdbVectorStore.maxMarginalRelevanceSearch": ["k", "fetchK", "lambda", "filter"],
+};
+const selectors = ["owner", "owners", "ids"];
+const conditions = [...conditions_js_1.conditionNames, ...selectors, "filter", "savedSince", "savedBefore"];
+const withOtherIDs = ["collection", "SnipdbVectorStore.addDocuments"];
+function accepted(call, options) {
+    const given = Object(options);
+    if (!["Object", "Number"].includes((0, values_js_1.kindOf)(given))) {
+        throw new TypeError(`snipdb: the options of ${call} must be an object, and not of the type ${(0, values_js_1.kindOf)(given)}`);
     }
-    accepted(call, options, owner) {
-        const [known, rule] = calls[call];
-        const accepted = {};
-        for (const name of new Set([...known, ...Object.keys(options ?? {})])) {
-            const value = (options)?.[name];
-            if (value === undefined)
-                continue;
-            if (known.includes(name)) {
-                accepted[name] = value;
-                continue;
-            }
-            const isRedundant = name === "owner" && isSameOwner(value, owner);
-            const verdict = this.#judge(call, name, isRedundant ? "ignore" : rule(name, value, owner));
-            if (verdict === "send")
-                accepted[name] = value;
-            if (verdict !== "refuse")
-                continue;
+    const known = calls[call];
+    const inherited = [...known, ...conditions].filter((name) => name in given);
+    const result = {};
+    for (const name of new Set([...Object.keys(given), ...inherited])) {
+        if (!known.includes(name)) {
             const advice = name === "owner" ? "; for one owner's documents, use forOwner" : "";
             throw new TypeError(`snipdb: ${call} has no option "${name}"; it has ${known.join(", ")}${advice}`);
         }
-        return accepted;
+        const value = given[name];
+        checkValue(call, name, value);
+        if (value !== undefined)
+            result[name] = value;
     }
-    refuseMisplaced(call, argument) {
-        const [, rule] = calls[call];
-        for (const [name, value] of Object.entries(argument ?? {})) {
-            if (value === undefined || this.#judge(call, name, rule(name, value)) !== "refuse")
-                continue;
-            throw new TypeError(`snipdb: ${call} takes one object, so "${name}" can't be in a second argument`);
-        }
-    }
-    #judge(call, name, lenient) {
-        if (this.#strict)
-            return "refuse";
-        if (lenient === "warn") {
-            const advice = "To refuse unknown options, create the client with strict: true";
-            this.#warner.warnOnce(`${call} has no option "${name}", and ignores it. ${advice}`);
-        }
-        return lenient;
-    }
+    return result;
 }
-exports.OptionCheck = OptionCheck;
-function excludesNothing(name, value, owner) {
-    if (value === null || value === false)
-        return true;
-    if (name === "owner")
-        return isSameOwner(value, owner);
-    if (name === "owners")
-        return Boolean(owner) && Array.isArray(value) && value.every((one) => isSameOwner(one, owner));
-    if (name === "tags")
-        return value.length === 0;
-    if (name !== "where" && name !== "filter")
-        return false;
-    return value === "" || (value.constructor === Object && Object.keys(value).length === 0);
+function checkValue(call, name, value) {
+    if (name === "forceOwner" && value === false) {
+        throw new TypeError("snipdb: forceOwner can't be false; to keep the owners that records and files name, use the collection without " +
+            "an owner, or ownerField");
+    }
+    const isChange = call in changes;
+    const isCondition = conditions.includes(name) || (isChange && name === "revision");
+    if (value || !isCondition || (name === "ids" && withOtherIDs.includes(call)))
+        return;
+    if (value === 0 && name.endsWith("Since"))
+        return;
+    if ((value === undefined || value === null) && !isChange && !selectors.includes(name))
+        return;
+    const shown = value === "" ? '""' : value;
+    throw new TypeError(`snipdb: ${name} is ${shown} in ${call}; give it a value, or leave it out`);
 }
-const isSameOwner = (value, owner) => ((0, documents_js_1.isObject)(value) || Array.isArray(value)) && JSON.stringify((0, documents_js_1.ownerOf)(value)) === JSON.stringify(owner);
+function refuseMisplaced(call, argument) {
+    const [name] = Object.keys(argument ?? {});
+    if (name)
+        throw new TypeError(`snipdb: ${call} takes one object, so "${name}" can't be in a second argument`);
+}

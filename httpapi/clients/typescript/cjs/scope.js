@@ -19,7 +19,7 @@ class Scope {
         this.name = name;
         this.path = (0, exports.collectionPath)(name);
         this.owner = owner;
-        this.forceOwner = forceOwner ?? undefined;
+        this.forceOwner = forceOwner;
         this.ownTimeout = ownTimeout;
         this.deadline = deadline;
     }

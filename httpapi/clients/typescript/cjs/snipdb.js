@@ -10,22 +10,20 @@ const transport_js_1 = require("./transport.js");
 class Snipdb {
     #transport;
     #endpoints;
-    #check;
     #ownTimeout;
     constructor(options) {
-        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
+        options = (0, options_js_1.accepted)("Snipdb", options);
+        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry } = options;
         this.#endpoints = [endpoints].flat();
         const token = options.token?.trim();
         this.#transport = new transport_js_1.Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
         this.#ownTimeout = options.timeout;
-        this.#check = new options_js_1.OptionCheck(strict, this.#transport);
-        this.#check.accepted("Snipdb", options);
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {
         return `Snipdb ${JSON.stringify({ endpoints: this.#endpoints })}`;
     }
     async collections(options) {
-        options = this.#check.accepted("collections", options);
+        options = (0, options_js_1.accepted)("collections", options);
         const query = new URLSearchParams({ limit: "1000" });
         const found = [];
         for (;;) {
@@ -37,12 +35,12 @@ class Snipdb {
         }
     }
     collection(name, options) {
-        const { owner, forceOwner, ...wanted } = this.#check.accepted("collection", options);
+        const { owner, forceOwner, ...wanted } = (0, options_js_1.accepted)("collection", options);
         const transport = this.#transport;
         const settings = new settings_js_1.Settings(transport, (0, scope_js_1.collectionPath)(name), wanted);
         const ownTimeout = this.#ownTimeout;
         const scope = new scope_js_1.Scope({ transport, settings, name, owner: (0, documents_js_1.ownerOf)(owner), forceOwner, ownTimeout });
-        return new collection_js_1.Collection(scope, this.#check);
+        return new collection_js_1.Collection(scope);
     }
 }
 exports.Snipdb = Snipdb;

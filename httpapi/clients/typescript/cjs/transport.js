@@ -161,13 +161,15 @@ class Transport {
         }
     }
     #prepare({ method, path, query: given, body, type = "application/json", consistency, ...request }) {
-        const { write, wait, revision, absent } = request;
+        const { write, wait, revision, absent, prefer } = request;
         const query = new URLSearchParams(given);
         const headers = { ...this.#headers };
         if (body)
             headers["Content-Type"] = type;
         if ((0, values_js_1.revisionOf)(revision))
             headers["If-Match"] = `"${revision}"`;
+        if (prefer)
+            headers["Prefer"] = prefer;
         if (absent)
             headers["If-None-Match"] = "*";
         if (write)

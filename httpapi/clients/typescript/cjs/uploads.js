@@ -106,7 +106,7 @@ async function putFolder(scope, folder, options) {
 }
 function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) {
     const query = (0, conditions_js_1.queryOf)({ owner }, scope.owner);
-    if (forceOwner ?? (query.has("owner_id") && !ownerField))
+    if (forceOwner || scope.forceOwner || (query.has("owner_id") && !ownerField))
         query.set("force_owner", "true");
     const fields = JSON.stringify((0, values_js_1.jsonOf)(metadata ?? {}, "metadata"));
     if (fields !== "{}")
@@ -115,11 +115,13 @@ function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) 
         query.set("expires_at", (0, values_js_1.jsonOf)(expiresAt, "expiresAt"));
     return query;
 }
-async function send(scope, file, query, { wait, timeout, signal }) {
+async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
         type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), timeout, signal,
     };
+    if (query.has("force_owner") && !forceOwner && !scope.forceOwner)
+        request.prefer = "handling=strict";
     const reply = await scope.settings.write(request);
     const { body } = reply;
     const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;

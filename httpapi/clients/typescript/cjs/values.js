@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isList = exports.idsOf = void 0;
+exports.isList = exports.idsOf = exports.kindOf = void 0;
 exports.jsonOf = jsonOf;
 exports.idOf = idOf;
 exports.revisionOf = revisionOf;
@@ -23,7 +23,7 @@ function jsonOf(value, path, { filter = false } = {}, depth = 0) {
         return Number(value);
     if (typeof value !== "object")
         throw refusal(`${String(value).slice(0, 100)}, which JSON can't hold; use a string`);
-    const kind = Object.prototype.toString.call(value).slice("[object ".length, -1);
+    const kind = (0, exports.kindOf)(value);
     if (kind === "Date" && Number.isNaN(value.getTime()))
         throw refusal("an invalid Date");
     if (typeof value.toJSON === "function")
@@ -40,6 +40,8 @@ function jsonOf(value, path, { filter = false } = {}, depth = 0) {
         throw refusal("a Map whose keys aren't strings");
     return Object.fromEntries(entries.map(([name, item]) => [name, nested(item, `.${String(name)}`)]));
 }
+const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
+exports.kindOf = kindOf;
 function idOf(id, field = "id") {
     if ((typeof id === "string" && id !== "") || typeof id === "bigint" || Number.isSafeInteger(id))
         return String(id);
@@ -52,6 +54,6 @@ const isList = (value) => typeof value === "object" && typeof value?.[Symbol.ite
 exports.isList = isList;
 function revisionOf(revision) {
     if (revision === undefined || revision === null || revision)
-        return revision;
+        return revision ?? undefined;
     throw new TypeError(`snipdb: revisions begin at 1, not ${revision}; to put only if absent, pass new: true`);
 }

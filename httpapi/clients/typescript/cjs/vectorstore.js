@@ -6,13 +6,12 @@ const math_1 = require("@langchain/core/utils/math");
 const vectorstores_1 = require("@langchain/core/vectorstores");
 const documents_js_1 = require("./documents.js");
 const options_js_1 = require("./options.js");
-const restrictions_js_1 = require("./restrictions.js");
 class SnipdbVectorStore extends vectorstores_1.VectorStore {
     FilterType = {};
     #collection;
     constructor(embeddings, config) {
         super(embeddings, config);
-        this.#collection = config.collection;
+        this.#collection = (0, options_js_1.accepted)("SnipdbVectorStore", config).collection;
     }
     _vectorstoreType() {
         return "snipdb";
@@ -26,28 +25,24 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
         const vectors = documents.map(({ pageContent }) => (pageContent === "" ? [] : (made[next++] ?? [])));
         return this.addVectors(vectors, documents, options);
     }
-    addVectors(vectors, documents, { ids, ...others } = {}) {
-        return this.#collection.putMany(documents.map(({ id, pageContent, metadata }, i) => {
+    async addVectors(vectors, documents, options) {
+        const { ids } = (0, options_js_1.accepted)("SnipdbVectorStore.addDocuments", options);
+        return await this.#collection.putMany(documents.map(({ id, pageContent, metadata }, i) => {
             const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
             return { id: ids?.[i] ?? id, metadata, ...text };
-        }), "owner" in others ? ({ owner: others.owner }) : {});
+        }));
     }
-    async delete({ ids, filter, ...others }) {
-        if ("where" in others)
-            throw new TypeError('snipdb: the conditions of a deletion are "ids" or "filter"');
-        const onlyIDs = ids && (ids.length === 0 || (0, documents_js_1.filterOf)(filter ?? {}) === "{}");
-        await this.#collection.delete({ ...others, ids, where: onlyIDs ? undefined : filter });
+    async delete(params) {
+        const { filter, ...others } = (0, options_js_1.accepted)("SnipdbVectorStore.delete", params);
+        const onlyIDs = !filter || (others.ids && (others.ids.length === 0 || (0, documents_js_1.filterOf)(filter) === "{}"));
+        await this.#collection.delete(onlyIDs ? others : { ...others, where: filter });
     }
     async similaritySearchVectorWithScore(query, k, filter) {
         const hits = await this.#search(query, { limit: k, where: filter });
         return hits.map((hit) => ([documentOf(hit), hit.similarity ?? 0]));
     }
-    async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
-        for (const [name, value] of Object.entries(others)) {
-            if (value === undefined || !(0, restrictions_js_1.isCondition)(name) || (0, options_js_1.excludesNothing)(name, value, this.#collection.owner))
-                continue;
-            throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
-        }
+    async maxMarginalRelevanceSearch(query, options) {
+        const { k, fetchK = 20, lambda = 0.5, filter } = (0, options_js_1.accepted)("SnipdbVectorStore.maxMarginalRelevanceSearch", options);
         const vector = await this.embeddings.embedQuery(query);
         const hits = await this.#search(vector, { limit: Math.max(k, fetchK), where: filter, vectors: true });
         const vectors = hits.map((hit) => Array.from(hit.vector ?? []));

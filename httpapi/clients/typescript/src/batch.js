@@ -1,4 +1,5 @@
-import { allowedOwner, inputOf, omitsVectors, ownerOfRecord, toJSON } from "./documents.js";
+import { inputOf, omitsVectors, ownerOfRecord, toJSON } from "./documents.js";
+import { accepted } from "./options.js";
 import { idOf, revisionOf } from "./values.js";
 
 /** @import { DocumentInput, Operation, Owner } from "./index.js" */
@@ -25,7 +26,7 @@ export function operationsOf(operations, collection) {
 }
 
 /**
- * Converts an operation of a batch to the API's format. Invalid fields are passed on, for the nodes to refuse.
+ * Converts an operation of a batch to the API's format.
  *
  * @param {Operation<object> & { new?: boolean }} operation
  * @param {Target} collection
@@ -34,23 +35,21 @@ export function operationsOf(operations, collection) {
  *   [name: string]: unknown,
  * }}
  */
-function operationOf({ op, revision, new: absent, ...rest }, collection) {
-  const conditions = { if_revision: revisionOf(revision), if_absent: absent };
+function operationOf(operation, collection) {
+  const { op } = operation;
   if (op === "put") {
-    const { id, fields } = inputOf(/** @type {DocumentInput} */ (rest), collection);
-    return { op: "put_doc", id, ...conditions, doc: fields };
+    const { revision, new: absent, ...doc } = { ...operation, op: undefined };
+    const { id, fields } = inputOf(doc, collection);
+    return { op: "put_doc", id, if_revision: revisionOf(revision), if_absent: absent, doc: fields };
   }
-  const { id, owner, ...given } = rest;
-  const target = { id: idOf(id), owner: ownerOfRecord(allowedOwner(owner, collection), collection), ...conditions };
-  switch (op) {
-    case "append": {
-      const { fields } = inputOf(/** @type {DocumentInput} */ (rest));
-      return { op: "append_snippets", ...fields, ...target };
-    }
-    case "update":
-      return { op: "patch_doc", ...target, patch: toJSON(given) };
-    case "delete":
-      return { op: "delete_doc", ...toJSON(given), ...target, missing_ok: !revision };
+  if (!["append", "update", "delete"].includes(op)) {
+    throw new TypeError(`snipdb: op is one of put, append, update, delete, not ${JSON.stringify(op)}`);
   }
-  throw new TypeError(`snipdb: op is one of put, append, update, delete, not ${JSON.stringify(op)}`);
+  const { id: givenID, owner, revision, ...given } = { ...accepted(`${op} in a batch`, operation), op: undefined };
+  const id = idOf(givenID);
+  const target = { id, owner: ownerOfRecord(id, owner, collection), if_revision: revision };
+  if (op === "delete") return { op: "delete_doc", ...target, missing_ok: !revision };
+  if (op === "update") return { op: "patch_doc", ...target, patch: toJSON(given) };
+  const { fields } = inputOf(/** @type {DocumentInput} */ ({ id, ...given }));
+  return { ...fields, op: "append_snippets", ...target };
 }

@@ -1,6 +1,6 @@
 // Converts the conditions of a call (filter, owners and times) to request parameters. An empty list isn't dropped,
 // which would select every document. It is sent, and the node refuses it.
-import { allowedOwner, filterOf, ownerOf, toJSON } from "./documents.js";
+import { filterOf, isSameOwner, ownerOf, toJSON } from "./documents.js";
 import { idsOf, isList } from "./values.js";
 
 /** @import { FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
@@ -22,29 +22,21 @@ export function conditionsOf({ where, owner, createdSince, createdBefore, update
 }
 
 /**
- * Reports whether a write by filter has a condition. Throws if a condition is blank, such as "" or NaN. A read ignores
- * such a value, but a write that ignored it would change too many documents.
+ * Reports whether a write by filter has a condition. A lower bound of 0 is none, because it excludes nothing.
  *
  * @param {FilterOptions<object>} conditions
  */
-export function selects(conditions) {
-  const given = Object.entries(conditions).filter(([, value]) => value !== undefined && value !== null);
-  for (const [name, value] of given) {
-    if (name.endsWith("Since") && value === 0) continue; // 1970 as a lower bound excludes nothing
-    if (!value) throw new TypeError(`snipdb: ${name} can't be "${value}"; give it a value, or leave it out`);
-  }
-  return given.some(([, value]) => value);
-}
+export const selects = (conditions) => Object.values(conditions).some(Boolean);
 
 /**
  * Returns the list of owners that a read should send, or undefined if it should send no list. Without a list, the read
  * covers the collection's owner, or all owners if the collection has none.
  *
- * @param {Iterable<OwnerInput> | undefined | null | false} owners
+ * @param {Iterable<OwnerInput> | undefined} owners
  * @param {Owner | undefined} own the owner of the collection, which applies if `owners` is empty
  */
 export function ownersOf(owners, own) {
-  if (owners === undefined || owners === null || owners === false) return undefined;
+  if (owners === undefined) return undefined;
   const list = isList(owners) ? Array.from(owners, (owner) => ownerOf(owner)) : undefined;
   if (!list?.every((owner) => owner !== undefined)) {
     throw new TypeError('snipdb: owners is a list of owners, such as [["user", "ana"], ["team", "ops"]]');
@@ -61,7 +53,12 @@ export function ownersOf(owners, own) {
  * @returns {Options}
  */
 export function confined({ owners, ...options }, target) {
-  for (const owner of [options.owner, ...(ownersOf(owners, target.owner) ?? [])]) allowedOwner(owner, target);
+  const named = [ownerOf(options.owner), ...(ownersOf(owners, target.owner) ?? [])];
+  const other = named.find((owner) => owner && !isSameOwner(owner, target.owner));
+  if (other) {
+    const [forced, shown] = [target.owner, other].map((owner) => JSON.stringify(owner));
+    throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${shown}`);
+  }
   return /** @type {Options} */ (options); // without `owners`, which can only have repeated the collection's owner
 }
 
@@ -84,7 +81,7 @@ export function queryOf({ where, owner, owners, ...times }, own) {
 
 /**
  * Returns the request for a list or a count. It is a POST if the query has `owners`, because nodes accept a list of
- * owners only in the body. Older nodes refuse it there, so it is never silently ignored.
+ * owners only in the body.
  *
  * @param {"/docs" | "/count"} path
  * @param {URLSearchParams} query
@@ -105,12 +102,11 @@ export function selectingRead(path, query) {
 /**
  * Returns the fields that a search and a recall have in common, and the other options under the API's names.
  *
- * @param {{ where?: object, filter?: object, ids?: readonly ID[], recency?: number | string, now?: string }} options
+ * @param {{ where?: object, ids?: readonly ID[], recency?: number | string, now?: string }} options
  */
-export function rankingBody({ where, filter, ids, recency, now, ...others }) {
-  const both = where && filter ? { $and: [where, filter] } : (filter ?? where); // "filter" is the API's name
+export function rankingBody({ where, ids, recency, now, ...others }) {
   return {
-    filter: both && JSON.parse(filterOf(both)),
+    filter: where && JSON.parse(filterOf(where)),
     ids: ids && idsOf(ids),
     recency: typeof recency === "number" ? `${recency}ms` : recency,
     now: nowOf(now),

@@ -1,10 +1,10 @@
+import { SnipdbError } from "./errors.js";
 import { newID } from "./ids.js";
 import { idOf, jsonOf } from "./values.js";
 import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 
 /** @import { DocumentInput, Owner, OwnerInput, Snippet } from "./index.js" */
-/** @typedef {{ warnOnce(warning: string): void }} Warner */
-/** @typedef {{ owner?: Owner, forceOwner?: boolean, transport: Warner }} Target the collection that is written to */
+/** @typedef {{ owner?: Owner, forceOwner?: boolean }} Target the collection that is written to */
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for usual metadata.
 export const maxWriteBytes = 1_900_000;
@@ -12,18 +12,6 @@ export const maxWriteBytes = 1_900_000;
 // limit of 1 MiB, to leave room for the title and the metadata in the first part.
 const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
-
-const copyWarning =
-  "a copy of another owner's document is stored under the owner of this collection. To choose its owner, name it " +
-  'as a pair, such as owner: ["user", "ben"]';
-const changedOwnerWarning =
-  "a copy whose owner was changed is stored under that owner, and not under the owner of this collection";
-const recordOwnerWarning = "a record names another owner than this collection has, so it changes that owner's document";
-const forceAdvice =
-  "To keep all records to the collection's owner, open it with forceOwner: true; to allow other owners without this " +
-  "warning, with forceOwner: false";
-const forcedOwnerWarning =
-  "a record names another owner, but is stored under the owner of this collection, which has forceOwner: true";
 
 // The read-only fields of a document.
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
@@ -53,7 +41,7 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
   }
   /** @type {object[]} */
   const snippets = [];
-  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(rest, target), snippets };
+  const fields = { ...toJSON({ ...rest, owner: undefined }), owner: storedOwner(id, rest, target), snippets };
   for (const name of results) delete (/** @type {Record<string, unknown>} */ (fields)[name]);
   let bytes = 0;
   for (const [i, text] of texts.entries()) {
@@ -136,56 +124,52 @@ const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
 
 /**
- * Returns the owner under which a document is stored. In order of precedence, that is the collection's owner if it is
- * forced, the owner that the program has assigned to the document, the collection's owner, or the owner with which the
- * document was read.
+ * @param {Owner | undefined} one
+ * @param {Owner | undefined} other
+ */
+export const isSameOwner = (one, other) => keyOf(one) === keyOf(other);
+
+/**
+ * Returns the owner under which a document is stored. That is the collection's owner, if it has one. A record that
+ * names another owner is refused, unless the owner is forced or the record is a copy.
  *
- * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date, snippetCount?: number }} doc
+ * @param {string} id
+ * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date }} doc
  * @param {Target} [target]
  */
-function storedOwner({ owner, snipdbOwner, updatedAt, snippetCount }, target) {
-  const given = ownerOf(owner);
-  if (!given || !target?.owner) return given ?? target?.owner;
-  if (keyOf(given) === keyOf(target.owner)) return given;
+function storedOwner(id, doc, target) {
+  if (!target?.owner) return ownerOf(doc.owner);
+  return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : ownerOfRecord(id, doc.owner, target);
+}
+
+/**
+ * Reports whether a document comes from a read, and the program hasn't assigned it an owner since.
+ *
+ * @param {{ owner?: OwnerInput, snipdbOwner?: string, updatedAt?: Date }} doc
+ */
+function hasOwnerAsRead({ owner, snipdbOwner, updatedAt }) {
+  const key = keyOf(ownerOf(owner));
   const read = updatedAt && readOwners.get(updatedAt);
-  if (read && read.owner === owner && read.key === keyOf(given)) return target.owner;
-  // The program must have chosen this owner if it isn't the one that was read, if the document doesn't come from a read
-  // (it has no snippetCount), or if the owner is a [type, id] pair, which reads never return.
-  if (read || snippetCount === undefined || Array.isArray(owner) || target.forceOwner) {
-    return ownerOfRecord(given, target);
-  }
-  // The document is a deep copy, for example from JSON, so only snipdbOwner can show whether its owner was changed. A
-  // copy that an older client has saved lacks that field, and counts as unchanged.
-  const isChanged = snipdbOwner !== undefined && snipdbOwner !== keyOf(given);
-  if (isChanged) return ownerOfRecord(given, target, changedOwnerWarning);
-  target.transport.warnOnce(copyWarning);
-  return target.owner;
+  if (read) return read.owner === owner && read.key === key;
+  // In a deep copy, for example from JSON, only snipdbOwner shows a change. Reads never return an owner as a pair.
+  return snipdbOwner === key && !Array.isArray(owner);
 }
 
 /**
- * Returns the owner that applies to a record, and warns if the record and the collection disagree.
+ * Returns the owner that applies to a record. Throws if the record and the collection name different owners, with the
+ * error that a node gives to an owner's token.
  *
- * @param {Owner | undefined} named the owner that the record names
+ * @param {string} id
+ * @param {OwnerInput | undefined} given the owner that the record names
  * @param {Target} target
  */
-export function ownerOfRecord(named, { owner, forceOwner, transport }, warning = recordOwnerWarning) {
-  if (!named || !owner || keyOf(named) === keyOf(owner)) return named ?? owner;
-  if (forceOwner) transport.warnOnce(forcedOwnerWarning);
-  else if (forceOwner === undefined) transport.warnOnce(`${warning}. ${forceAdvice}`);
-  return forceOwner ? owner : named;
-}
-
-/**
- * Returns the owner that a call names, if any. Throws if the collection forces another one.
- *
- * @param {OwnerInput | undefined} owner
- * @param {Target} target
- */
-export function allowedOwner(owner, target) {
-  const named = ownerOf(owner);
-  if (!target.forceOwner || !named || keyOf(named) === keyOf(target.owner)) return named;
-  const [forced, other] = [target.owner, named].map((one) => JSON.stringify(one));
-  throw new TypeError(`snipdb: the collection has forceOwner: true for ${forced}, so a call can't name ${other}`);
+export function ownerOfRecord(id, given, { owner }) {
+  const named = ownerOf(given);
+  if (!named || !owner || isSameOwner(named, owner)) return named ?? owner;
+  const detail =
+    `it names another owner, ${keyOf(named)}, but the collection is open for ${keyOf(owner)}. To keep that owner, ` +
+    "use the collection without an owner; to put a record under the collection's owner, open it with forceOwner: true";
+  throw new SnipdbError(detail, { code: "forbidden", status: 403, field: "owner", outcome: "not_applied", id });
 }
 
 /**

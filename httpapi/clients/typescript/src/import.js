@@ -57,7 +57,14 @@ export async function putMany(scope, docs, options) {
     if (embedder) await vectorWait.poll(sent);
   };
   for await (const doc of docs) {
-    const input = inputOf(doc, scope);
+    let input;
+    try {
+      input = inputOf(doc, scope);
+    } catch (error) {
+      if (!(error instanceof SnipdbError)) throw error;
+      errors.push(error); // the record names another owner
+      continue;
+    }
     const { id, fields, bytes } = input;
     ids.push(id);
     if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });

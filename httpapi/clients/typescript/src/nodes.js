@@ -155,7 +155,7 @@ export class Nodes {
       node.nextProbe = now + minPause;
     }
     // If a request timed out although the last probe was fine, avoid the node for a while, whatever further probes say.
-    // Probes miss some faults: a proxy may answer them itself, and an older node doesn't report its lag.
+    // Probes miss some faults: for example, a proxy may answer them itself.
     if (wasted > 0 && node.probeResult < failing) node.failingUntil = now + pauseAfter(wasted);
     this.follows(node);
   }

@@ -1,6 +1,6 @@
 import { Collection } from "./collection.js";
 import { ownerOf } from "./documents.js";
-import { OptionCheck } from "./options.js";
+import { accepted } from "./options.js";
 import { Scope, collectionPath } from "./scope.js";
 import { Settings, infoOf } from "./settings.js";
 import { Transport } from "./transport.js";
@@ -11,18 +11,16 @@ import { Transport } from "./transport.js";
 export class Snipdb {
   #transport;
   #endpoints;
-  #check;
   #ownTimeout;
 
   /** @param {SnipdbOptions} options */
   constructor(options) {
-    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, strict = false } = options;
+    options = accepted("Snipdb", options);
+    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry } = options;
     this.#endpoints = [endpoints].flat();
     const token = options.token?.trim(); // a token that was read from a file usually ends with a line break
     this.#transport = new Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
     this.#ownTimeout = options.timeout;
-    this.#check = new OptionCheck(strict, this.#transport);
-    this.#check.accepted("Snipdb", options);
   }
 
   /** What console.log shows in Node.js. */
@@ -32,7 +30,7 @@ export class Snipdb {
 
   /** @param {CallOptions} [options] */
   async collections(options) {
-    options = this.#check.accepted("collections", options);
+    options = accepted("collections", options);
     const query = new URLSearchParams({ limit: "1000" });
     /** @type {CollectionInfo[]} */
     const found = [];
@@ -51,11 +49,11 @@ export class Snipdb {
    * @returns {Collection<Meta>}
    */
   collection(name, options) {
-    const { owner, forceOwner, ...wanted } = this.#check.accepted("collection", options);
+    const { owner, forceOwner, ...wanted } = accepted("collection", options);
     const transport = this.#transport;
     const settings = new Settings(transport, collectionPath(name), wanted);
     const ownTimeout = this.#ownTimeout;
     const scope = new Scope({ transport, settings, name, owner: ownerOf(owner), forceOwner, ownTimeout });
-    return new Collection(scope, this.#check);
+    return new Collection(scope);
   }
 }

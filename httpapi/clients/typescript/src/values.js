@@ -27,7 +27,7 @@ export function jsonOf(value, path, { filter = false } = {}, depth = 0) {
   if (typeof value === "bigint" && Number.isSafeInteger(Number(value))) return Number(value);
   if (typeof value !== "object") throw refusal(`${String(value).slice(0, 100)}, which JSON can't hold; use a string`);
 
-  const kind = Object.prototype.toString.call(value).slice("[object ".length, -1); // also across realms, as in Jest
+  const kind = kindOf(value);
   if (kind === "Date" && Number.isNaN(value.getTime())) throw refusal("an invalid Date");
   if (typeof value.toJSON === "function") return nested(value.toJSON(), "");
   if (kind === "Set" || kind.endsWith("Array")) return Array.from(value, (item, i) => nested(item, `[${i}]`));
@@ -39,6 +39,13 @@ export function jsonOf(value, path, { filter = false } = {}, depth = 0) {
   if (entries.some(([name]) => typeof name === "object")) throw refusal("a Map whose keys aren't strings");
   return Object.fromEntries(entries.map(([name, item]) => [name, nested(item, `.${String(name)}`)]));
 }
+
+/**
+ * Returns the name of a value's built-in type. Unlike instanceof, this works across realms, as in Jest.
+ *
+ * @param {unknown} value
+ */
+export const kindOf = (value) => Object.prototype.toString.call(value).slice("[object ".length, -1);
 
 /**
  * Returns an id as a string. Programs also use whole numbers.
@@ -70,6 +77,6 @@ export const isList = (value) => typeof value === "object" && typeof value?.[Sym
  * @param {number | undefined} revision
  */
 export function revisionOf(revision) {
-  if (revision === undefined || revision === null || revision) return revision;
+  if (revision === undefined || revision === null || revision) return revision ?? undefined;
   throw new TypeError(`snipdb: revisions begin at 1, not ${revision}; to put only if absent, pass new: true`);
 }

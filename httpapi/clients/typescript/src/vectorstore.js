@@ -2,8 +2,7 @@ import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
 import { filterOf } from "./documents.js";
-import { excludesNothing } from "./options.js";
-import { isCondition } from "./restrictions.js";
+import { accepted } from "./options.js";
 
 /**
  * @import { DocumentInterface } from "@langchain/core/documents"
@@ -24,7 +23,7 @@ export class SnipdbVectorStore extends VectorStore {
    */
   constructor(embeddings, config) {
     super(embeddings, config);
-    this.#collection = config.collection;
+    this.#collection = accepted("SnipdbVectorStore", config).collection;
   }
 
   _vectorstoreType() {
@@ -49,25 +48,23 @@ export class SnipdbVectorStore extends VectorStore {
    * @param {DocumentInterface[]} documents
    * @param {{ ids?: string[] }} [options]
    */
-  addVectors(vectors, documents, { ids, ...others } = {}) {
-    return this.#collection.putMany(
+  async addVectors(vectors, documents, options) {
+    const { ids } = accepted("SnipdbVectorStore.addDocuments", options);
+    return await this.#collection.putMany(
       documents.map(({ id, pageContent, metadata }, i) => {
         // A blank page is stored with its metadata, but no search finds it.
         const text = pageContent === "" ? { content: [] } : { content: pageContent, vector: vectors[i] };
         return { id: ids?.[i] ?? id, metadata, ...text };
       }),
-      // Pass `owner` on, so that putMany throws if it differs from the collection's owner.
-      "owner" in others ? /** @type {object} */ ({ owner: others.owner }) : {},
     );
   }
 
   /** @param {DeleteParams} params */
-  async delete({ ids, filter, ...others }) {
-    if ("where" in others) throw new TypeError('snipdb: the conditions of a deletion are "ids" or "filter"');
-    // Collection.delete refuses ids together with a filter, so leave out a filter that makes no difference. It also
-    // validates the other options.
-    const onlyIDs = ids && (ids.length === 0 || filterOf(filter ?? {}) === "{}");
-    await this.#collection.delete({ ...others, ids, where: onlyIDs ? undefined : filter });
+  async delete(params) {
+    const { filter, ...others } = accepted("SnipdbVectorStore.delete", params);
+    // Collection.delete refuses ids together with a filter, so leave out a filter that makes no difference.
+    const onlyIDs = !filter || (others.ids && (others.ids.length === 0 || filterOf(filter) === "{}"));
+    await this.#collection.delete(onlyIDs ? others : { ...others, where: filter });
   }
 
   /**
@@ -84,11 +81,8 @@ export class SnipdbVectorStore extends VectorStore {
    * @param {string} query
    * @param {{ k: number, fetchK?: number, lambda?: number, filter?: Where }} options
    */
-  async maxMarginalRelevanceSearch(query, { k, fetchK = 20, lambda = 0.5, filter, ...others }) {
-    for (const [name, value] of Object.entries(others)) {
-      if (value === undefined || !isCondition(name) || excludesNothing(name, value, this.#collection.owner)) continue;
-      throw new TypeError(`snipdb: this search has no option "${name}"; use "filter", or a collection with an owner`);
-    }
+  async maxMarginalRelevanceSearch(query, options) {
+    const { k, fetchK = 20, lambda = 0.5, filter } = accepted("SnipdbVectorStore.maxMarginalRelevanceSearch", options);
     const vector = await this.embeddings.embedQuery(query);
     const hits = await this.#search(vector, { limit: Math.max(k, fetchK), where: filter, vectors: true });
     const vectors = hits.map((hit) => Array.from(hit.vector ?? []));

@@ -180,7 +180,7 @@ const make = {
   put: (notes, args) => notes.put(args),
   put_many: (notes, { count, bytes }) =>
     notes.putMany(idsOf(count).map((id) => ({ id, content: "x".repeat(bytes) }))),
-  put_file: (notes, { name, content, owner }) => notes.putFile(new File([content], name), { owner }),
+  put_file: (notes, { name, content, ...options }) => notes.putFile(new File([content], name), options),
   remember: (notes, { text, keep_permanent: keepPermanent, ...options }) =>
     notes.remember(text, { keepPermanent, ...options }),
   append: (notes, { id, content }) => notes.append(id, content),

@@ -10,7 +10,7 @@ const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
 const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
 const [ana, ben] = ["ana", "ben"].map((id) => ["user", id]);
 
-const newCollection = (options) => new Snipdb({ endpoints, strict: true }).collection(`chats-${randomUUID()}`, options);
+const newCollection = (options) => new Snipdb({ endpoints }).collection(`chats-${randomUUID()}`, options);
 const mocked = (fetch) => new Snipdb({ endpoints: "http://n1:8001", fetch }).collection("chats");
 const textsOf = (doc) => doc.snippets.map(({ content }) => content);
 

@@ -32,7 +32,7 @@ test("a fact changes", withNodes, async () => {
 
 test("a permanent fact returns", withNodes, async () => {
   const settings = { owner: ["user", "ben"], ids: "per_owner", embedder: "" };
-  const memory = new Snipdb({ endpoints, strict: true }).collection(`facts-${randomUUID()}`, settings);
+  const memory = new Snipdb({ endpoints }).collection(`facts-${randomUUID()}`, settings);
   const home = await memory.remember("Ben lives in Lyon.");
   const trip = await memory.remember("Ben is in Rome.", { days: 7, replaces: home.id, keepPermanent: true });
   assert.deepEqual([home.returning, trip.returning], [undefined, [home.id]]);
@@ -41,7 +41,7 @@ test("a permanent fact returns", withNodes, async () => {
 });
 
 test("hits and facts have their slide and their neighbours", withNodes, async () => {
-  const decks = new Snipdb({ endpoints, strict: true }).collection(`decks-${randomUUID()}`, { embedder: "" });
+  const decks = new Snipdb({ endpoints }).collection(`decks-${randomUUID()}`, { embedder: "" });
   const content = ["# Slide 1\n\nhook", "# Slide 3: Costs\n\ncrane"];
   await decks.put({ id: "a.pptx", content, metadata: { format: "powerpoint" } });
   for (const call of ["search", "recall"]) {

@@ -145,7 +145,7 @@ test("the revision 0 is refused", options, async () => {
   const notes = open();
   await notes.put({ id: "p", content: "kept" });
   for (const operation of [{ op: "delete" }, { op: "put", content: "x" }, { op: "append", content: "x" }]) {
-    await assert.rejects(notes.batch([{ ...operation, id: "p", revision: 0 }]), /revisions begin at 1/);
+    await assert.rejects(notes.batch([{ ...operation, id: "p", revision: 0 }]), /revisions begin at 1|revision is 0/);
   }
   await assert.rejects(notes.put({ id: "p", content: "x" }, { revision: 0 }), /revisions begin at 1/);
   assert.deepEqual(await contents(notes), { p: "kept" });
@@ -177,7 +177,7 @@ test("a batch is atomic", options, async () => {
   assert.deepEqual((await notes.get("tagged")).metadata, { kept: 1, done: true });
   assert.deepEqual(await notes.batch([]), []);
   await assert.rejects(notes.batch([{ op: "move", id: "log" }]), /op is one of/);
-  await assert.rejects(notes.batch([{ op: "update", id: "log", content: "x" }]), { code: "invalid_json" });
+  await assert.rejects(notes.batch([{ op: "update", id: "log", content: "x" }]), /no option "content"/);
 });
 
 test("a missing embedder gives one warning", options, async (t) => {

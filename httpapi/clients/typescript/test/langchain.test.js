@@ -35,7 +35,7 @@ test("documents are added, found and deleted", options, async () => {
     new Document({ pageContent: "aab", metadata: { lang: "de", page: 2 } }),
     new Document({ pageContent: "ccc", metadata: { lang: "en", page: 3 } }),
   ];
-  const ids = await store.addDocuments(documents);
+  const ids = await store.addDocuments(documents, { ids: undefined });
   assert.equal(ids[0], "1");
   assert.equal(new Set(ids).size, 3);
 
@@ -74,15 +74,17 @@ test("a blank page is stored with the others", options, async () => {
   assert.deepEqual(texts(await store.similaritySearch("c", 3)), ["ccc", "aaa"]);
 });
 
-test("a diverse search refuses only the conditions that would exclude something", async () => {
-  const owner = ["user", "ana"];
-  const db = new Snipdb({ endpoints: "http://n1:8001", fetch: () => Response.json({ hits: [] }) });
-  const store = new SnipdbVectorStore(new Letters({}), { collection: db.collection("notes", { owner }) });
-  const search = (condition) => store.maxMarginalRelevanceSearch("a", { k: 1, ...condition });
-  for (const condition of [{ owner }, { owners: [owner] }, { owners: [] }, { tags: [] }, { where: {} }]) {
-    assert.deepEqual(await search(condition), []);
+test("the store ignores no condition", async () => {
+  const db = new Snipdb({ endpoints: "http://n1:8001", fetch: () => assert.fail("nothing is to be sent") });
+  const collection = db.collection("notes");
+  const store = new SnipdbVectorStore(new Letters({}), { collection });
+  const filter = { n: 1 };
+  for (const wrong of [{ owner: undefined }, { owner: ["user", "ana"] }, { owners: null }, { userId: "ana" }]) {
+    assert.throws(() => new SnipdbVectorStore(new Letters({}), { collection, ...wrong }), /no option/);
+    await assert.rejects(store.maxMarginalRelevanceSearch("a", { k: 1, ...wrong }), /no option/);
+    await assert.rejects(store.addDocuments([{ pageContent: "a", metadata: {} }], wrong), /no option/);
+    await assert.rejects(store.delete({ filter, ...wrong }), /no option/);
   }
-  for (const condition of [{ owner: ["user", "ben"] }, { ids: [] }, { where: { n: 1 } }]) {
-    await assert.rejects(search(condition), /no option/);
-  }
+  await assert.rejects(store.delete({ filter, ids: undefined }), /give it a value/);
+  await assert.rejects(store.delete({ ids: ["1"], filter: undefined }), /give it a value/);
 });

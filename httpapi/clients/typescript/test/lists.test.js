@@ -1,7 +1,6 @@
 // Pages, orders, conditions on time, changes by filter, and documents that go to another owner, with real nodes.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
 import test from "node:test";
 import { Snipdb } from "snipdb";
 
@@ -44,6 +43,7 @@ withDocuments("an unset condition changes nothing", 1, async (notes) => {
     await assert.rejects(notes.updateMany({ createdBefore, metadata: { n: 1 } }), TypeError);
   }
   await assert.rejects(notes.delete({ ids: [0], createdBefore: day(0) }), TypeError);
+  await assert.rejects(notes.delete({ updatedSince: 0 }), /which documents/);
   assert.equal(await notes.updateMany({ where: {}, metadata: { n: 1 } }), 1);
 });
 
@@ -60,77 +60,33 @@ withDocuments("a document that was read gets the owner of the collection", 1, as
   const doc = await guest.get(0);
   await account.batch([{ ...doc, op: "put", id: "batch", revision: undefined }]);
   assert.equal(await account.count(), 2);
-  const changed = await guest.get(0);
-  changed.owner.id = "ben";
-  for (const [want, copy] of [
-    ["ana", { ...doc, title: "Copy" }],
-    ["ana", JSON.parse(JSON.stringify(doc))],
-    ["guest", { ...doc, owner: guest.owner }],
-    ["guest", { content: "new", owner: doc.owner }],
-    ["ben", { ...structuredClone(doc), owner: ["user", "ben"] }],
-    ["ben", changed],
-  ]) {
-    assert.equal((await account.put(copy)).owner.id, want, JSON.stringify(copy));
+  for (const copy of [{ ...doc, title: "Copy" }, JSON.parse(JSON.stringify(doc)), { ...doc, updatedAt: undefined }]) {
+    assert.equal((await account.put(copy)).owner.id, "ana");
   }
-  assert.equal((await guest.forOwner(undefined).put(doc)).owner.id, "guest");
+  assert.equal((await db.collection(guest.name).put(doc)).owner.id, "guest");
 });
 
-withDocuments("a named owner is never replaced silently", 1, async (guest, t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  const account = new Snipdb({ endpoints }).collection(guest.name, { owner: ["user", "ana"] });
-  const owner = { type: "user", id: "ben" };
-  const row = { content: "a row of the application's own database", owner, updatedAt: day(0) };
-  assert.equal((await account.put(row)).owner.id, "ben");
-  assert.match(warn.mock.calls[0].arguments[0], /a record names another owner/);
-  warn.mock.resetCalls();
-  const doc = await guest.get(0);
-  await account.put(doc);
-  await account.put(structuredClone(await account.get(0)));
-  assert.equal(warn.mock.callCount(), 0);
-  const savedByAnOlderClient = { ...structuredClone(doc), snipdbOwner: undefined };
-  assert.equal((await account.put({ ...savedByAnOlderClient, owner })).owner.id, "ana");
-  assert.match(warn.mock.calls[0].arguments[0], /as a pair/);
-  assert.equal((await account.put({ ...doc, updatedAt: undefined })).owner.id, "ana");
-});
-
-withDocuments("a deep copy whose owner was changed goes to that owner", 1, async ({ name, owner }, t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  const guest = new Snipdb({ endpoints }).collection(name, { owner });
+withDocuments("a copy to which the program has assigned another owner is refused", 1, async (guest) => {
+  const account = guest.forOwner(["user", "ana"]);
   const ben = { type: "user", id: "ben" };
-  const doc = await guest.get(0, { consistency: "linearizable" }); // another client has written it
-  const changed = structuredClone(doc);
-  changed.owner.id = "ben";
-  const ownerless = await guest.forOwner(undefined).put({ id: 0, content: "template" });
-  const clones = [structuredClone(doc), JSON.parse(JSON.stringify(doc)), structuredClone(ownerless)];
-  for (const clone of [changed, ...clones.map((one) => ({ ...one, owner: ben }))]) {
-    const copy = { ...clone, content: "about Ben", revision: undefined };
-    assert.deepEqual((await guest.put(copy)).owner, ben);
-    await guest.putMany([copy]);
-    await guest.batch([{ ...copy, op: "put" }]);
+  const doc = await guest.get(0);
+  const [changed, changedClone] = [await guest.get(0), structuredClone(doc)];
+  changed.owner.id = changedClone.owner.id = "ben";
+  const ownerless = await db.collection(guest.name).put({ id: 0, content: "template" });
+  for (const copy of [
+    changed,
+    changedClone,
+    { ...doc, owner: guest.owner },
+    { content: "new", owner: doc.owner },
+    { ...structuredClone(doc), owner: ["user", "guest"] },
+    { ...structuredClone(doc), snipdbOwner: undefined },
+    { ...JSON.parse(JSON.stringify(doc)), owner: ben },
+    { ...structuredClone(ownerless), content: "new", owner: ben },
+  ]) {
+    await assert.rejects(account.put(copy), { code: "forbidden" }, JSON.stringify(copy));
   }
-  assert.deepEqual(await guest.get(0), doc);
-  assert.match(warn.mock.calls[0].arguments[0], /owner was changed/);
+  assert.equal(await db.collection(guest.name).count(), 2);
   await guest.update(0, ({ title, snipdbOwner }) => ({ title, snipdbOwner })); // a node would refuse the field
-});
-
-withDocuments("a deletion ignores only options that can't restrict it", 40, async (notes, t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  const { refused, ignored } = JSON.parse(readFileSync(new URL("../../option-names.json", import.meta.url), "utf8"));
-  const where = { n: 39 };
-  for (const name of refused) {
-    await assert.rejects(notes.delete({ where, [name]: true }), /no option/, name);
-    await assert.rejects(notes.delete({ where }, { [name]: true }), /one object/, name);
-  }
-  await assert.rejects(notes.delete({ where, confirm: false }), /no option/);
-  await assert.rejects(notes.delete({ updatedSince: 0 }), /which documents/);
-  await assert.rejects(notes.delete({ where, updatedBefore: 0 }), TypeError);
-  await assert.rejects(notes.updateMany({ where, metadata: {}, title: "New" }), /no option/);
-  for (const [n, name] of ignored.entries()) {
-    assert.equal(await notes.delete({ where: { n }, [name]: "text" }, { [name]: "text" }), 1, name);
-    assert.match(warn.mock.calls[n].arguments[0], new RegExp(name));
-  }
-  const ofAList = { order: "id", texts: false, limit: undefined, timeout: 60_000 };
-  assert.equal(await notes.delete({ where, updatedSince: 0, confirm: true, ...ofAList }), 1);
 });
 
 withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) => {
@@ -142,13 +98,6 @@ withDocuments("a deletion that fails halfway says so", 1001, async ({ name }) =>
   const notes = new Snipdb({ endpoints, fetch: dropBeforeTheSecond }).collection(name);
   const failure = { code: "not_found", outcome: "unknown", message: /1000 documents were deleted/ };
   await assert.rejects(notes.delete({ createdSince: day(0) }), failure);
-});
-
-withDocuments("a write by filter ignores no condition in a second argument", 1, async (notes) => {
-  const where = { n: 0 };
-  await assert.rejects(notes.updateMany({ where, metadata: { n: 1 } }, { createdBefore: day(0) }), /one object/);
-  await assert.rejects(notes.delete({ where }, { createdBefore: day(0) }), /one object/);
-  assert.equal(await notes.delete({ where }, { timeout: 60_000 }), 1);
 });
 
 withDocuments("a document without its texts is not put, unless it has none", 1, async (notes) => {

@@ -178,7 +178,7 @@ withNotes("an owner sees its own documents only", async (all) => {
   assert.equal(await a.get("b1"), null);
   assert.deepEqual((await a.get(["a1", "b1"])).map(({ id }) => id), ["a1"]);
   assert.equal(await a.delete({ ids: ["a1", "b1"] }), 1);
-  for (const unclear of [{}, { ids: undefined }, { ids: ["b1"], where: {} }]) {
+  for (const unclear of [{}, { ids: ["b1"], where: {} }]) {
     await assert.rejects(b.delete(unclear), /say which documents to delete/);
   }
   await assert.rejects(b.delete({ where: {} }), { code: "invalid_parameter" });

@@ -1,83 +1,121 @@
-// Options that a call doesn't have. These tests need no nodes.
+// Options that a call doesn't have, and conditions without a value. These tests need no nodes.
 import assert from "node:assert/strict";
 import test from "node:test";
-import { Snipdb } from "snipdb";
+import { Collection, Snipdb } from "snipdb";
+
+const owner = ["user", "ana"];
+const where = { n: 1 };
+const empties = [undefined, null, "", false, 0, NaN];
 
 /** Returns a client, and a list that gets the URL and the body of each request. */
 function recorded(options) {
   const sent = [];
   const fetch = (url, { body }) => {
     sent.push(`${url} ${body}`);
-    return Response.json({ items: [], facts: [], hits: [], exact: true, deleted: 0 });
+    return Response.json({ items: [], facts: [], hits: [], results: [], exact: true, deleted: 0 });
   };
-  return { sent, db: new Snipdb({ endpoints: "http://n1:8001", fetch, ...options }) };
+  const db = new Snipdb({ endpoints: "http://n1:8001", fetch, ...options });
+  return { sent, db, notes: db.collection("notes") };
 }
 
-test("strict refuses what is otherwise ignored with a warning", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
-  const options = { where: { n: 1 }, status: "done" };
-  await recorded().db.collection("notes").delete(options);
-  assert.match(warn.mock.calls[0].arguments[0], /"status".*strict: true/);
+// The arguments in front of the options. Each of the other calls takes only options.
+const leading = {
+  forOwner: [owner], configure: [{}], reindex: ["english"], reembed: ["local"], put: [{ content: "text" }],
+  append: ["n1", "text"], putMany: [[]], putFile: [new File(["text"], "a.md")], putFolder: ["docs"], batch: [[]],
+  get: ["n1"], countBy: ["n"], update: ["n1", { title: "New" }], search: ["text"], remember: ["text"],
+  recall: ["text"], forget: ["n1"],
+};
+const calls = Object.entries(Object.getOwnPropertyDescriptors(Collection.prototype))
+  .filter(([name, { value }]) => value && name !== "constructor")
+  .map(([name]) => name);
 
-  const { db, sent } = recorded({ strict: true });
-  await assert.rejects(db.collection("notes").delete(options), /no option "status"/);
-  assert.throws(() => db.collection("notes", { user: "ana" }), /no option "user"/);
-  assert.throws(() => recorded({ strict: true, tokne: "t" }), /no option "tokne"/);
-  assert.deepEqual(sent, []);
-});
+/** Makes a call, and begins the iteration if it returns an iterator. */
+const make = async (notes, call, options) => await (await notes[call](...(leading[call] ?? []), options))?.next?.();
 
-test("a collection with a misspelt owner is refused", () => {
-  assert.throws(() => recorded().db.collection("notes", { onwer: ["user", "ana"] }), /no option "onwer"/);
-});
-
-test("no option removes the owner or the filter from a request", async (t) => {
-  t.mock.method(console, "warn", () => {});
-  const { db, sent } = recorded();
-  const owner = ["user", "ana"];
-  const notes = db.collection("notes");
-  await notes.forOwner(owner).page({ query: "" });
-  await notes.forOwner(owner).count({ limit: 20, orderBy: "n" });
-  await notes.forOwner(owner).get(["n1"], { owner });
-  await notes.forOwner(owner).recall("text", { owner: undefined });
-  await notes.forOwner(owner).forget("n1", { owner: undefined });
-  await notes.search("text", { owners: new Set([owner]) });
-  await notes.search("text", { where: { about: "ana" }, filter: { n: 1 } });
-  await notes.count(Object.create({ owner }));
-  assert.deepEqual(sent.map((request) => request.includes("ana")), Array(8).fill(true));
-});
-
-test("an option that restricts nothing is not refused", async (t) => {
-  t.mock.method(console, "warn", () => {});
-  const owner = ["user", "ana"];
-  const where = { n: 1 };
-  const notes = recorded().db.collection("notes");
-  const calls = {
-    "a stored rule": () => notes.count({ id: "rule-1", revision: 3, metadata: { by: "ana" }, where }),
-    "a count as a dry run": () => notes.count({ where, dryRun: true }),
-    "words that resemble conditions": () => notes.page({ lower: 1, power: 2, here: 3, filler: 4 }),
-    "labels of a deletion": () => notes.delete({ ids: ["n1"], id: "job-1", metadata: { reason: "spam" } }),
-    "an empty form": () => notes.page({ filter: "", tags: [] }),
-    "an empty filter": () => notes.get(["n1"], { where: {} }),
-    "no further owners": () => notes.forOwner(owner).get(["n1"], { owners: [] }),
-    "only the collection's owner": () => notes.forOwner(owner).usage({ owners: [owner] }),
-    "the document's owner": () => notes.put({ id: "n1", content: "text", owner }, { owner }),
-    "the collection's settings": () => notes.create({ ids: "global" }),
-  };
-  for (const [name, call] of Object.entries(calls)) await t.test(name, call);
-});
-
-test("a condition that a call can't obey is refused", async () => {
-  const { db, sent } = recorded();
-  const notes = db.collection("notes");
-  const ben = ["user", "ben"];
-  for (const options of [{ ids: [] }, { owners: [] }, { owner: "" }, { tags: ["a"] }, { wehre: { n: 1 } }]) {
-    await assert.rejects(notes.usage(options), /no option/);
+test("every call refuses an unknown option, whatever its value", async () => {
+  for (const strict of [undefined, true, false]) {
+    const { db, notes, sent } = recorded({ strict });
+    for (const options of [{ userId: "ana" }, { userId: undefined }, { query: "" }]) {
+      const refusal = /^TypeError: snipdb: \w+ has no option/;
+      for (const call of calls) await assert.rejects(make(notes, call, options), refusal, call);
+      await assert.rejects(db.collections(options), refusal);
+      assert.throws(() => db.collection("notes", options), refusal);
+      assert.throws(() => recorded(options), refusal);
+    }
+    for (const op of ["append", "update", "delete"]) {
+      await assert.rejects(notes.batch([{ op, id: "n1", where: undefined }]), /no option "where"/);
+    }
+    for (const call of ["list", "page", "count", "delete", "updateMany"]) {
+      await assert.rejects(async () => (await notes[call]({ where }, { owner })).next(), /takes one object/);
+    }
+    assert.deepEqual(sent, []);
   }
-  await assert.rejects(notes.forOwner(["user", "ana"]).get("n1", { owners: [ben] }), /no option/);
-  await assert.rejects(notes.forOwner(ben).delete({ where: {}, owners: [] }), /no option/);
-  await assert.rejects(notes.put({ id: "n1", content: "text" }, { owner: ben }), /no option/);
-  await assert.rejects(notes.delete({ ids: ["n1"], dryRun: true }), /no option/);
-  await assert.rejects(notes.drop({ dry_run: true }), /no option/);
-  assert.throws(() => db.collection("notes", { ownr: ben }), /no option/);
+});
+
+test("an empty owner, owners or ids never means everybody", async () => {
+  const { db, notes, sent } = recorded();
+  for (const value of [...empties, {}]) {
+    for (const name of ["owner", "owners", "ids"]) {
+      for (const call of calls) {
+        for (const collection of [notes, notes.forOwner(owner)]) {
+          await assert.rejects(make(collection, call, { [name]: value }), TypeError, `${call}, ${name}: ${value}`);
+        }
+      }
+    }
+    assert.throws(() => notes.forOwner(value), TypeError);
+    assert.throws(() => db.collection("notes", { owner: value }), TypeError);
+    await assert.rejects(notes.search("text", { owners: [owner, value] }), TypeError);
+  }
+  await assert.rejects(notes.count({ owner: undefined }), /owner is undefined in count; give it a value, or leave it/);
   assert.deepEqual(sent, []);
+});
+
+test("no condition of a deletion or an update may be empty", async () => {
+  const { notes, sent } = recorded();
+  for (const value of empties) {
+    const since = value === 0 ? [] : ["createdSince", "updatedSince"]; // 0 is 1970
+    for (const name of ["where", "createdBefore", "updatedBefore", ...since]) {
+      await assert.rejects(notes.delete({ owner, [name]: value }), /give it a value/);
+      await assert.rejects(notes.updateMany({ owner, [name]: value, metadata: {} }), /give it a value/);
+    }
+    for (const call of ["update", "append", "drop", "configure"]) {
+      await assert.rejects(make(notes, call, { revision: value }), /give it a value/);
+    }
+    for (const op of ["append", "update", "delete"]) {
+      for (const name of ["owner", "revision"]) {
+        await assert.rejects(notes.batch([{ op, id: "n1", [name]: value }]), /give it a value/);
+      }
+    }
+  }
+  for (const nested of [{ n: undefined }, { $or: [{ n: { $in: [undefined] } }] }]) {
+    await assert.rejects(notes.delete({ owner, where: nested }), /is undefined in the filter/);
+    await assert.rejects(notes.updateMany({ where: nested, metadata: {} }), /is undefined in the filter/);
+  }
+  assert.deepEqual(sent, []);
+});
+
+test("a read's filter and a record's owner may be absent, but not blank", async () => {
+  const { notes, sent } = recorded();
+  const ana = notes.forOwner(owner);
+  for (const absent of [undefined, null]) {
+    for (const call of ["page", "count", "search", "recall"]) {
+      await make(ana, call, { where: absent, createdBefore: absent });
+      await assert.rejects(make(ana, call, { createdBefore: "" }), /give it a value/);
+    }
+    await ana.put({ content: "text", owner: absent });
+    await ana.batch([{ op: "put", content: "text", owner: absent, revision: absent }]);
+    assert.doesNotMatch(sent.at(-1), /null/);
+  }
+  assert.deepEqual(sent.map((request) => request.includes("ana")), Array(12).fill(true));
+});
+
+test("conditions are not lost in an unusual object", async () => {
+  const { notes, sent } = recorded();
+  for (const options of [Promise.resolve({ owner }), new Map([["owner", owner]]), [owner], () => ({ owner })]) {
+    await assert.rejects(notes.count(options), /must be an object/);
+  }
+  await assert.rejects(notes.search("text", Object.create({ owner })), /no option "owner"/);
+  await notes.search("text", { owners: new Set([owner]) });
+  await notes.count(Object.create({ owner }));
+  assert.deepEqual(sent.map((request) => request.includes("ana")), [true, true]);
 });

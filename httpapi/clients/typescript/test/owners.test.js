@@ -64,41 +64,46 @@ const writesOfRecords = {
 };
 
 for (const [call, write] of Object.entries(writesOfRecords)) {
-  test(`a record in ${call} names another owner`, withNodes, async (t) => {
-    const warn = t.mock.method(console, "warn", () => {}).mock;
-    for (const [forceOwner, owner, warning] of [
-      [true, a1, /is stored under the owner of this collection/],
-      [undefined, a2, /open it with forceOwner: true/],
-      [false, a2, /^$/],
-    ]) {
-      const everybody = new Snipdb({ endpoints }).collection(`owners-${randomUUID()}`, { ids: "per_owner" });
-      await everybody.put({ ...record, content: "old" });
-      warn.resetCalls();
-      await write(everybody.forOwner(a1, { forceOwner }));
-      assert.deepEqual(await texts(everybody), new Map([[keyOf(record), "old"], [keyOf({ id: "x", owner }), "new"]]));
-      assert.match(warn.calls.map((one) => one.arguments[0]).join(), warning);
-    }
+  withName(`a record in ${call} names another owner`, async (name) => {
+    const everybody = db.collection(name, { ids: "per_owner" });
+    await everybody.put({ ...record, content: "old" });
+    const refusal = { code: "forbidden", outcome: "not_applied", id: "x", message: /forceOwner: true/ };
+    await assert.rejects(write(everybody.forOwner(a1)), refusal);
+    assert.deepEqual(await texts(everybody), new Map([[keyOf(record), "old"]]));
+    await write(everybody.forOwner(a1, { forceOwner: true }));
+    const forced = { id: "x", owner: a1 };
+    assert.deepEqual(await texts(everybody), new Map([[keyOf(record), "old"], [keyOf(forced), "new"]]));
   });
 }
+
+withName("another owner's record stops a batch, but not the other records of putMany", async (name) => {
+  const everybody = db.collection(name, { ids: "per_owner" });
+  const mine = everybody.forOwner(a1);
+  await everybody.put({ ...record, content: "old" });
+  for (const operation of [{ op: "delete" }, { op: "update", title: "New" }, { op: "append", content: "more" }]) {
+    const batch = [{ op: "put", id: "own", content: "text" }, { ...operation, id: "x", owner: a2 }];
+    await assert.rejects(mine.batch(batch), { code: "forbidden", outcome: "not_applied" });
+  }
+  assert.deepEqual(await texts(everybody), new Map([[keyOf(record), "old"]]));
+  const records = [{ id: "first", content: "text" }, record, { id: "last", content: "text", owner: a1 }];
+  await assert.rejects(mine.putMany(records), { name: "PutManyError", code: "forbidden", outcome: "unknown" });
+  await assert.rejects(mine.update("first", { content: "new", owner: a2 }), { code: "forbidden" });
+  assert.deepEqual([...(await texts(everybody)).values()].sort(), ["old", "text", "text"]);
+  assert.equal(await mine.count({ owners: [a1, a2] }), 3);
+});
 
 // The table in cmd/internal/test/reach tries each call on documents with a forced owner.
 test("a forced owner stays", async () => {
   const offline = new Snipdb({ endpoints: "http://n1:8001", fetch: () => assert.fail("nothing is to be sent") });
   const everybody = offline.collection("notes");
-  assert.throws(() => everybody.forOwner(undefined, { forceOwner: true }), /needs an owner/);
+  assert.throws(() => offline.collection("notes", { forceOwner: true }), /needs an owner/);
+  assert.throws(() => everybody.forOwner(a1, { forceOwner: false }), /use the collection without an owner/);
   assert.throws(() => everybody.forOwner(a1, { force_owner: true }), /no option/);
   assert.throws(() => offline.collection("notes", { owner: a1, force_owner: true }), /no option/);
   const forced = offline.collection("notes", { owner: a1, forceOwner: true });
   await assert.rejects(forced.forOwner(a1).count({ owners: [a1, a2] }), /can't name/);
-  for (const [owner, forceOwner] of [[a2, undefined], [a2, true], [undefined, undefined], [a1, false]]) {
-    assert.throws(() => forced.forOwner(owner, { forceOwner }), /forOwner can't change/);
-  }
-});
-
-withName("another spelling of owners doesn't get past the collection's owner", async (name) => {
-  await db.collection(name).put(record);
-  const forced = db.collection(name, { owner: a1, forceOwner: true });
-  assert.deepEqual(await forced.search("new", { ownerſ: [a2] }), []); // the nodes fold "ſ" to "s"
+  assert.throws(() => forced.forOwner(a2), /forOwner can't change/);
+  assert.throws(() => forced.forOwner(a2, { forceOwner: true }), /forOwner can't change/);
 });
 
 withName("the ids are fixed", async (name) => {

@@ -106,7 +106,7 @@ test("a cancelled change leaves the old embedder", async () => {
     return Response.json({ name: "notes", embedder: "old" });
   };
   const notes = new Snipdb({ endpoints: "n1", fetch }).collection("notes", { embedder: "new" });
-  await notes.reembed(undefined, { cancel: true, dropFirst: false });
+  await notes.reembed(undefined, { cancel: true });
   await notes.create();
   assert.deepEqual(bodies.filter(Boolean), ['{"cancel":true}', '{"embedder":"old"}']);
 });
@@ -138,7 +138,7 @@ test("sync deletes the rows that a file no longer has", options, async () => {
 
 test("searches take time, typos and relevance", options, async () => {
   // Without an embedder, the order doesn't depend on the mock model's arbitrary vectors, or on when they arrive.
-  const notes = new Snipdb({ endpoints, strict: true }).collection(newName(), { embedder: "" });
+  const notes = new Snipdb({ endpoints }).collection(newName(), { embedder: "" });
   await notes.putMany([2020, 2021, 2022].map((id) => ({ id, content: "We receive", createdAt: new Date(id, 5) })));
   assert.equal((await notes.search("receive", { recency: 30 * 86_400_000 }))[0].id, "2022");
   const around = { from: new Date(2021, 0), to: new Date(2021, 11) };

@@ -33,12 +33,13 @@ function clientArguments({ call, id, file }, options) {
 }
 
 /** Returns the arguments for a call of the vector store, or undefined if that call can't take these options. */
-function storeArguments({ call, id }, { where: filter, ...others }) {
+function storeArguments({ call, id }, options) {
+  const { where: filter, ...others } = options;
   const documents = [{ id, pageContent: "new", metadata: {} }];
   return {
     similarity_search_vector_with_score: Object.keys(others).length === 0 ? [[1, 0], 10, filter] : undefined,
     max_marginal_relevance_search: ["secret", { k: 10, filter, ...others }],
-    delete: [{ filter, ...others }],
+    delete: ["where" in options ? { filter, ...others } : others],
     add_documents: [documents, others],
     add_vectors: [[[0, 1]], documents, others],
   }[call];
@@ -46,7 +47,7 @@ function storeArguments({ call, id }, { where: filter, ...others }) {
 
 /** Opens a new client for each call, because a client gives each warning once. */
 function open(name, options) {
-  const collection = new Snipdb({ endpoints, strict: mode === "strict" }).collection(name, options);
+  const collection = new Snipdb({ endpoints }).collection(name, options);
   const embeddings = { embedQuery: () => [1, 0], embedDocuments: () => [[0, 1]] };
   return SnipdbVectorStore ? new SnipdbVectorStore(embeddings, { collection }) : collection;
 }
@@ -61,7 +62,10 @@ async function completed(result) {
 async function outcomeOf(request) {
   const entries = Object.entries(request.options).map(([name, value]) => [camelCase(name), value ?? undefined]);
   const { as: owner, forced, ...options } = Object.fromEntries(entries);
-  const ofCollection = "forced" in request.options ? { owner: forced, forceOwner: true } : { owner };
+  const ofCollection = {
+    ...("as" in request.options && { owner }),
+    ...("forced" in request.options && { owner: forced, forceOwner: true }),
+  };
   const args = (SnipdbVectorStore ? storeArguments : clientArguments)(request, options);
   if (!args) return { inexpressible: true };
   const warnings = [];

@@ -42,7 +42,9 @@ export async function use(db: Snipdb): Promise<void> {
   for await (const change of notes.changes({ cursor: null })) {
     // @ts-expect-error: a reset has no id
     change.id;
-    if (!change.reset && !change.deleted) await notes.forOwner(change.owner).put(change.document);
+    if (change.reset || change.deleted) continue;
+    // @ts-expect-error: a document may have no owner
+    await notes.forOwner(change.owner).put(change.document);
   }
   const guest = notes.forOwner(["user", "guest"], { forceOwner: true });
   await guest.append("chat", "turn", { create: true, metadata: { reads: 0 } });
