@@ -9,9 +9,10 @@ import (
 // Admission exemptions: the commands that an overloaded leader still accepts.
 
 // bypassesAdmission reports whether a command skips admission control altogether. These are the commands with which
-// an operator ends an overload, so the overload must not block them.
+// an operator ends an overload, so the overload must not block them. A revocation needs the sentinel first.
 func bypassesAdmission(c *command.Command) bool {
-	return c.GetSetLimits() != nil || c.GetRevokeToken() != nil
+	isSentinel := c.GetCreateToken().GetToken().GetId() == command.SentinelTokenID
+	return c.GetSetLimits() != nil || c.GetRevokeToken() != nil || isSentinel
 }
 
 // allowedWhenLow reports whether a command is admitted while disk space or memory is low. Such a command frees space,

@@ -412,6 +412,11 @@ func TestALowDiskRefusesOnlyWritesThatNeedSpace(t *testing.T) {
 	if _, err := n.Propose(t.Context(), limits); err != nil {
 		t.Errorf("the operator's limits: %v", err)
 	}
+	for _, c := range []*command.Command{command.CreateSentinelToken(), command.Revocation("t")} {
+		if _, err := n.Propose(t.Context(), c); err != nil {
+			t.Errorf("a step of a revocation: %v", err)
+		}
+	}
 	if reasonOf(n.AdmitWrite(contract.Write{}, 100, false)) != contract.DiskLow {
 		t.Error("AdmitWrite admits what Propose refuses")
 	}

@@ -28,6 +28,8 @@ type RecoverOptions struct {
 	AcceptDiverged bool
 	// Shard is set when one shard of a sharded cluster is recovered or restored.
 	Shard *RecoveredShard
+	// Commands are applied after the log, in the entry that sets the new cluster id.
+	Commands []*command.Command
 	// DryRun prints what would be done and changes nothing.
 	DryRun bool
 	// Out gets a line for each step. It may be nil.
@@ -245,6 +247,7 @@ func newClusterEntry(
 		init.RestoredMs, init.EndIndex = o.Shard.RestoredMs, end
 		commands = append(commands, o.Shard.More(cluster)...)
 	}
+	commands = append(commands, o.Commands...)
 	for _, m := range state.Members() {
 		if m.GetNodeId() == o.NodeID {
 			continue

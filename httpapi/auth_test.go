@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -433,28 +432,8 @@ func TestFirstTokenEnablesAuthentication(t *testing.T) {
 		t.Errorf("%+v", list)
 	}
 	n.want(t, 204, nil, "DELETE", "/v1/tokens/"+admin.ID, "", "Authorization", "Bearer "+admin.Token)
-	n.want(t, 200, nil, "GET", "/v1/collections", "")
-}
-
-func TestRevokingTheLastTokenWarnsIfThatOpensTheCluster(t *testing.T) {
-	for _, root := range []string{"", rootToken} {
-		n := startNode(t, func(o *settings) { o.RootToken = root })
-		var last, other wire.Token
-		n.want(t, 201, &last, "POST", "/v1/tokens", `{"role":"admin"}`, "Authorization", "Bearer "+root)
-		n.want(t, 201, &other, "POST", "/v1/tokens", `{"role":"read"}`, "Authorization", "Bearer "+last.Token)
-		revoke := func(status int, id string) answer {
-			return n.want(t, status, nil, "DELETE", "/v1/tokens/"+id, "",
-				"Authorization", "Bearer "+cmp.Or(root, last.Token))
-		}
-		check := func(what, text string, isOpen bool) {
-			if strings.Contains(text, "authentication is off") != isOpen {
-				t.Errorf("with the root token %q, %s says %q", root, what, text)
-			}
-		}
-		check("the first revocation", revoke(204, other.ID).header.Get(wire.HeaderWarning), false)
-		check("its retry", string(revoke(404, other.ID).body), false)
-		check("the last revocation", revoke(204, last.ID).header.Get(wire.HeaderWarning), root == "")
-	}
+	n.want(t, 401, nil, "GET", "/v1/collections", "")
+	n.want(t, 401, nil, "GET", "/v1/collections", "", "Authorization", "Bearer "+admin.Token)
 }
 
 // A follower serves a token whose creation it has not applied yet, and forwards writes with it.

@@ -29,6 +29,7 @@ type fullBackend struct {
 	Backend
 	defaultQuotaSource
 	tokenRefresher
+	revocationConfirmer
 	formatLeveler
 	levelChecker
 	stalenessSource
@@ -37,7 +38,8 @@ type fullBackend struct {
 func completeBackend(b Backend) fullBackend {
 	d := nodeDefaults{b}
 	return fullBackend{b, optional[defaultQuotaSource](b, d), optional[tokenRefresher](b, d),
-		optional[formatLeveler](b, d), optional[levelChecker](b, d), optional[stalenessSource](b, d)}
+		optional[revocationConfirmer](b, d), optional[formatLeveler](b, d), optional[levelChecker](b, d),
+		optional[stalenessSource](b, d)}
 }
 
 // defaultQuotaSource is a Backend that knows the quota of the collections that owners create. The result is nil if
@@ -46,6 +48,12 @@ type defaultQuotaSource interface{ DefaultQuota() *command.Quota }
 
 // tokenRefresher is a Backend whose tokens may be a copy of those in another shard. RefreshTokens updates the copy.
 type tokenRefresher interface{ RefreshTokens(context.Context) error }
+
+// revocationConfirmer is a Backend whose shards may have copies of the tokens. ConfirmRevocation updates these copies,
+// and returns the shards that may still accept a revoked token.
+type revocationConfirmer interface {
+	ConfirmRevocation(ctx context.Context, token string) []string
+}
 
 // formatLeveler is a Backend that knows the format level of this node's shard.
 type formatLeveler interface{ FormatLevel() uint32 }
@@ -82,6 +90,8 @@ func (nodeDefaults) FormatLevel() uint32                        { return math.Ma
 func (nodeDefaults) RequireLevel(context.Context, uint32) error { return nil }
 func (nodeDefaults) Staleness() time.Duration                   { return 0 }
 func (nodeDefaults) Scheduled() string                          { return "" }
+
+func (nodeDefaults) ConfirmRevocation(context.Context, string) []string { return nil }
 
 func (d nodeDefaults) Report(context.Context, string, string) (*wire.Report, error) {
 	return &wire.Report{Node: d.backend.NodeID(), Observations: []wire.Observation{}}, nil

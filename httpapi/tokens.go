@@ -6,13 +6,14 @@ import (
 	"encoding/base64"
 	"errors"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -49,9 +50,17 @@ func createToken(c *call) (*reply, error) {
 	hash := sha256.Sum256([]byte(text))
 	t.Hash = hash[:]
 	op := &command.Command_CreateToken{CreateToken: &command.CreateToken{Token: t}}
-	if _, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op}); err != nil {
+	_, err = c.write.ProposeCommand(c.ctx(), &command.Command{Op: op})
+	if isRefusal(err, wire.CodeLimitExceeded) && c.proposeOwn(command.Revocation(command.SentinelTokenID)) == nil {
+		// The sentinel must not take the place of a real token. The next revocations bring it back.
+		_, err = c.write.ProposeCommand(c.ctx(), &command.Command{Op: op})
+	}
+	if err != nil {
 		return nil, err
 	}
+	// With the sentinel, the cluster stays closed even if the node that revokes this token runs an older release. A
+	// failure must not cost the client its secret, and revokeToken makes up for it.
+	_ = c.storeSentinel()
 	c.g.Writer.Header().Set("Cache-Control", "no-store")
 	out := renderToken(t)
 	out.Token = text
@@ -108,38 +117,66 @@ func (c *call) newToken(in *wire.TokenInput, collections []string) (*command.Tok
 func listTokens(c *call, _ View) (*reply, error) {
 	out := wire.TokenList{Items: []wire.Token{}}
 	for _, t := range c.s.backend.Tokens() {
-		out.Items = append(out.Items, renderToken(t))
+		if t.GetId() != command.SentinelTokenID {
+			out.Items = append(out.Items, renderToken(t))
+		}
 	}
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 
+// revokeToken stores the sentinel first, so that the cluster has a token at every moment, however many revocations run
+// at once.
 func revokeToken(c *call) (*reply, error) {
-	op := &command.Command_RevokeToken{RevokeToken: &command.RevokeToken{Id: c.id}}
-	_, err := c.write.ProposeCommand(c.ctx(), &command.Command{Op: op})
-	refusal, isRefused := errors.AsType[*apierr.Error](err)
+	if c.id == command.SentinelTokenID {
+		return nil, apierr.New(wire.CodeNotFound, "", "there is no token %q", c.id)
+	}
+	if len(c.s.backend.Tokens()) == 0 { // this node may not know yet of the first token
+		if err := c.awaitTokens(); err != nil {
+			return nil, err
+		}
+	}
+	if len(c.s.backend.Tokens()) > 0 { // a wrong id must not close a cluster that has never had a token
+		if err := c.storeSentinel(); err != nil {
+			return nil, &contract.NotAppliedError{Cause: err}
+		}
+	}
+	_, err := c.write.ProposeCommand(c.ctx(), command.Revocation(c.id))
+	// A token that the default shard lacks may have been revoked before, and still work in another shard.
+	isGone := isRefusal(err, wire.CodeNotFound) && len(c.id) == tokenIDLength
+	if err != nil && !isGone {
+		return nil, err
+	}
+	unconfirmed := strings.Join(c.s.backend.ConfirmRevocation(c.ctx(), c.id), ", ")
 	switch {
-	case err == nil && c.isOpenWithout(c.id):
-		c.g.Writer.Header().Set(wire.HeaderWarning, "that was the last token, so "+openWarning)
-	case isRefused && refusal.Code == wire.CodeNotFound && c.isOpenWithout(c.id):
-		// This may be a retry whose first response was lost. It isn't replayed, because its idempotency key belonged to
-		// the token. Clients show the warning header only after a success.
-		refusal.Detail += ". The cluster has no tokens, so " + openWarning
+	case unconfirmed == "":
+	case isGone:
+		err = apierr.New(wire.CodeNotFound, "",
+			"there is no token %q. If it was revoked, these shards haven't confirmed that: %s", c.id, unconfirmed)
+	default:
+		c.g.Writer.Header().Set(wire.HeaderWarning,
+			"the token is revoked, but may still work in the shards that haven't confirmed that: "+unconfirmed)
 	}
 	return &reply{status: http.StatusNoContent}, err
 }
 
-const openWarning = "authentication is off: everybody who can connect is an administrator, even with a revoked " +
-	"token. To turn it on, run `snipctl token create --role admin`. To keep it on, start the nodes with " +
-	"--root-token-file"
-
-// isOpenWithout reports whether this node needs no authentication now that a token is revoked. It is called after the
-// revocation, because each of two concurrent revocations would see the other's token before.
-func (c *call) isOpenWithout(revoked string) bool {
-	if c.s.opts.secured() {
-		return false
+// storeSentinel stores the token that keeps the cluster closed, unless it exists. See command.SentinelTokenID.
+func (c *call) storeSentinel() error {
+	if transport.FindToken(c.s.backend.Tokens(), command.SentinelTokenID) != nil {
+		return nil
 	}
-	_ = c.awaitTokens() // after a failure, the node goes by the tokens that it knows, which may include the revoked one
-	return !slices.ContainsFunc(c.s.backend.Tokens(), func(t *command.Token) bool { return t.GetId() != revoked })
+	return c.proposeOwn(command.CreateSentinelToken())
+}
+
+// proposeOwn proposes a command as the node, without the request's idempotency key and rate limits. A refusal by the
+// state machine is no error.
+func (c *call) proposeOwn(own *command.Command) error {
+	_, err := c.s.backend.ProposeFor(c.ctx(), contract.Write{Authenticated: true}, own)
+	return err
+}
+
+func isRefusal(err error, code wire.Code) bool {
+	refusal, ok := errors.AsType[*apierr.Error](err)
+	return ok && refusal.Code == code
 }
 
 func renderToken(t *command.Token) wire.Token {

@@ -316,7 +316,7 @@ func (f *Files) GetLog(index uint64, l *raft.Log) error {
 	if err != nil {
 		return err
 	}
-	return decodeRecord(index, record, l)
+	return DecodeRecord(index, record, l)
 }
 
 // EntryBytes returns the length of an entry's data and extensions; 0 if there is none.
@@ -387,7 +387,7 @@ func (f *Files) StoreRecords(first uint64, records [][]byte) error {
 	entries := make([]*raft.Log, len(records))
 	for i, record := range records {
 		entries[i] = new(raft.Log)
-		if err := decodeRecord(first+uint64(i), record, entries[i]); err != nil {
+		if err := DecodeRecord(first+uint64(i), record, entries[i]); err != nil {
 			return err
 		}
 	}

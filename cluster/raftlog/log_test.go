@@ -68,16 +68,16 @@ func TestDamagedRecordIsFound(t *testing.T) {
 	record, err := appendRecord(nil, &raft.Log{Index: 7, Term: 3, Data: []byte("data"), Extensions: []byte("x")})
 	must(t, err)
 	var l raft.Log
-	if err := decodeRecord(8, record, &l); !errors.Is(err, errCorruptRecord) {
+	if err := DecodeRecord(8, record, &l); !errors.Is(err, errCorruptRecord) {
 		t.Errorf("record of entry 7 read as entry 8: %v", err)
 	}
 	for i := range record {
 		damaged := slices.Clone(record)
 		damaged[i] ^= 0x10
-		if err := decodeRecord(7, damaged, &l); !errors.Is(err, errCorruptRecord) {
+		if err := DecodeRecord(7, damaged, &l); !errors.Is(err, errCorruptRecord) {
 			t.Errorf("byte %d damaged: error %v", i, err)
 		}
-		if err := decodeRecord(7, record[:i], &l); !errors.Is(err, errCorruptRecord) {
+		if err := DecodeRecord(7, record[:i], &l); !errors.Is(err, errCorruptRecord) {
 			t.Errorf("cut to %d bytes: error %v", i, err)
 		}
 	}
@@ -95,7 +95,7 @@ func FuzzDecodeRecord(f *testing.F) {
 				byte(checksum(7, body)>>8), byte(checksum(7, body)))
 		}
 		var l raft.Log
-		if decodeRecord(7, b, &l) != nil {
+		if DecodeRecord(7, b, &l) != nil {
 			return
 		}
 		again, err := appendRecord(nil, &l)

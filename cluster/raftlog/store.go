@@ -75,8 +75,8 @@ func appendRecord(b []byte, l *raft.Log) ([]byte, error) {
 	return binary.BigEndian.AppendUint32(b, checksum(l.Index, b[begin:])), nil
 }
 
-// decodeRecord fills l. Its byte slices are parts of b, which must not change.
-func decodeRecord(index uint64, b []byte, l *raft.Log) error {
+// DecodeRecord checks the record of an entry, and fills l. Its byte slices are parts of b, which must not change.
+func DecodeRecord(index uint64, b []byte, l *raft.Log) error {
 	if len(b) < recordOverhead {
 		return fmt.Errorf("%w: entry %d has %d bytes", errCorruptRecord, index, len(b))
 	}

@@ -145,6 +145,13 @@ func (cs *catalogSyncer) adoptCatalog(ctx context.Context, raw []byte) error {
 	if err := proto.Unmarshal(raw, offered); err != nil {
 		return fmt.Errorf("decode a copy of the catalog: %w", err)
 	}
+	// A default shard that has lost even its first token must not open the cluster.
+	if len(offered.GetTokens()) > 0 && len(cs.catalog.tokens()) == 0 {
+		_, err := cs.client.proposeTo(ctx, Default, contract.Write{Authenticated: true}, command.CreateSentinelToken())
+		if err != nil {
+			return err
+		}
+	}
 	lostMigration := offered.GetMove() > current.GetMove()
 	restored := cs.o.State.LastRecovery().GetRestoredMs() != 0
 	if !lostMigration || !validCatalog(offered) {

@@ -20,7 +20,7 @@ import (
 
 const (
 	// pollInterval is how often a node polls for changes of the catalog, on average. The catalog's copy carries the
-	// tokens, so a revoked token keeps working for about this long outside the default shard.
+	// tokens.
 	pollInterval = 250 * time.Millisecond
 	// rpcTimeout bounds a small RPC to one node.
 	rpcTimeout = 2 * time.Second

@@ -25,6 +25,8 @@ const (
 
 	// routeCollections returns a page of the names of the shard's collections, also over the multiplexed connection.
 	routeCollections = "collections"
+	// routeRevocation makes a node catch up with the revocation of a token: see catalog_revocation.go.
+	routeRevocation = "revocation"
 	// routeWatch is a long poll for the events of the shard's change feed: see feed_wait.go.
 	routeWatch = "watch"
 	// routeBackup carries the RPCs with which the shards are backed up together: see shards_jobs.go.
@@ -66,6 +68,7 @@ func (s *Shards) muxHandlers() map[string]func(context.Context, []byte) ([]byte,
 		routeActiveTxns:  peers.JSON(routeActiveTxns, s.txns.onActiveTxns),
 		routeCollections: peers.JSON(routeCollections, s.ids.onCollections),
 		routeWatch:       peers.JSON(routeWatch, s.reads.onWatch),
+		routeRevocation:  peers.JSON(routeRevocation, s.onRevocation),
 		routeBackup:      peers.JSON(routeBackup, s.backups.serve),
 	}
 }

@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -83,10 +85,21 @@ func (a *app) tokenList() *cobra.Command {
 }
 
 func (a *app) tokenRevoke() *cobra.Command {
-	cmd := &cobra.Command{Use: "revoke ID", Short: "Revoke a token"}
+	cmd := &cobra.Command{
+		Use:   "revoke ID",
+		Short: "Revoke a token",
+		Long: `Revokes a token. If a shard doesn't confirm that, the command names the shard and fails.
+Repeat it when that shard is back.`,
+	}
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
-		if _, err := cl.RevokeToken(ctx, args[0]); err != nil {
+		// With the same key, a repetition is replayed and asks the shards again, while a mistyped id is still not found.
+		key := fmt.Sprintf("revoke-%x", sha256.Sum256([]byte(args[0])))
+		meta, err := cl.RevokeToken(ctx, args[0], client.IdempotencyKey(key))
+		if err != nil {
 			return err
+		}
+		if meta.Warning != "" { // the client has printed it
+			return errors.New("the revocation isn't confirmed: see `snipctl status`, and repeat this command")
 		}
 		return a.changed("revoked", args[0])
 	})

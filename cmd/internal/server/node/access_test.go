@@ -1,40 +1,9 @@
 package node
 
 import (
-	"bytes"
 	"errors"
-	"log/slog"
-	"strings"
 	"testing"
 )
-
-func TestANodeWarnsOnceEachTimeItBecomesOpen(t *testing.T) {
-	// In states, "-" is a node that isn't ready, "o" one without tokens, and "t" one with tokens. want has a "!" for
-	// each state that causes a warning.
-	for _, tt := range []struct{ name, addr, states, want string }{
-		{"a developer's node", "127.0.0.1:8001", "-oo", "..."},
-		{"the last token is revoked twice", "127.0.0.1:8001", "otooto", "..!..!"},
-		{"it is revoked while the node is cut off", "localhost:8001", "t--o", "...!"},
-		{"an open start beyond loopback", "0.0.0.0:8001", "-oo", ".!."},
-		{"a new node gets the tokens", ":8001", "--tt", "...."},
-	} {
-		var output bytes.Buffer
-		access := newAccessLog(&Config{HTTPAddr: tt.addr}, slog.New(slog.NewTextHandler(&output, nil)))
-		got := ""
-		for _, state := range tt.states {
-			output.Reset()
-			access.observe(state != '-', state == 't')
-			if strings.Contains(output.String(), "level=WARN") {
-				got += "!"
-			} else {
-				got += "."
-			}
-		}
-		if got != tt.want {
-			t.Errorf("%s: the warnings are %s, want %s", tt.name, got, tt.want)
-		}
-	}
-}
 
 func TestTheReportHasANodeThatIsOpenBeyondLoopback(t *testing.T) {
 	for _, tt := range []struct {

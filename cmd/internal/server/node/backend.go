@@ -65,6 +65,10 @@ func (b *backend) AwaitChange(ctx context.Context, in *feed.Request) { b.shards.
 // RefreshTokens fetches the newest tokens from the default shard. The API calls it before it refuses an unknown token.
 func (b *backend) RefreshTokens(ctx context.Context) error { return b.shards.Refresh(ctx) }
 
+func (b *backend) ConfirmRevocation(ctx context.Context, token string) []string {
+	return b.shards.ConfirmRevocation(ctx, token)
+}
+
 func (b *backend) FormatLevel() uint32 {
 	level, _ := b.fsm.Level()
 	return level

@@ -25,6 +25,7 @@ import (
 // The optional methods of httpapi.Backend.
 var _ interface {
 	RefreshTokens(context.Context) error
+	ConfirmRevocation(ctx context.Context, token string) []string
 	DefaultQuota() *command.Quota
 	FormatLevel() uint32
 	RequireLevel(ctx context.Context, level uint32) error

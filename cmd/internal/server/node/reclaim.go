@@ -29,7 +29,7 @@ func (s *server) startUpkeep() (stop func()) {
 	var loops sync.WaitGroup
 	loops.Go(func() { s.keepReclaiming(ctx) })
 	loops.Go(func() { s.watchForDamage(ctx) })
-	loops.Go(func() { s.watchAccess(ctx) })
+	loops.Go(func() { s.warnIfOpen(ctx) })
 	return func() {
 		cancel()
 		loops.Wait()

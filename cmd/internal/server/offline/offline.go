@@ -4,6 +4,7 @@
 // and replay.go has `inspect --replay`, which rebuilds the state from snapshot and log to compare it with the node's.
 //
 // export.go restores the backups into a temporary cluster (export_cluster.go), and exports a collection from it.
+// tokens.go keeps revoked tokens revoked after a restore, and lists those that work.
 // settings.go finds the node's memory limit and budgets, with which all commands open storage.
 package offline
 

@@ -96,8 +96,8 @@ func recoverNode(path string, f nodeFlags, dryRun, accept bool, output, warnings
 		Out:            output,
 		Logger:         logger,
 	}, parts)
-	if err == nil && !dryRun { // the first token may have been among the writes that are lost
-		f.warnIfOpen(warnings, node.fsm)
+	if err == nil && !dryRun && storesTokens(node.fsm) {
+		printTokens(output, node.fsm.Tokens(), time.Now())
 	}
 	return errors.Join(err, node.close())
 }

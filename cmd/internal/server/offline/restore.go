@@ -213,6 +213,14 @@ func (f *restoreFlags) writeNode(
 	if err != nil {
 		return err
 	}
+	var later *laterTokens
+	if storesTokens(node.fsm) && !f.forExport { // an export's nodes get a root token, and nobody else reaches them
+		shown.step("looking for later revocations of tokens")
+		if later, err = readLaterTokens(ctx, store, found.ClusterID, last, shown); err != nil {
+			return err
+		}
+		options.Commands = later.commands(node.fsm.Tokens())
+	}
 	state, _ := node.fsm.StateHash()
 	parts := node.parts()
 	node.log = nil // Recover closes it
@@ -230,11 +238,10 @@ func (f *restoreFlags) writeNode(
 	// The name is that of the restored state, not of the manifest, because shards may have joined after the backup.
 	shard, _ := node.fsm.Shard()
 	f.printShardSteps(report, shard, others)
-	if len(node.fsm.Tokens()) > 0 {
-		fmt.Fprintln(report, "Tokens that were revoked after this state work again: "+
-			"look at `snipctl token list`, and revoke them again")
+	if later != nil {
+		later.print(report)
+		printTokens(report, node.fsm.Tokens(), time.Now())
 	}
-	f.warnIfOpen(report, node.fsm)
 	fmt.Fprintln(report, "Restart any `snipctl import --watch`: "+
 		"it doesn't notice that documents have gone back to an older version")
 	if found.Shard == "" || found.Shard == shards.Default { // the others are pruned along with the default shard

@@ -284,6 +284,15 @@ func TestBackupPage(t *testing.T) {
 	})
 	token := decode[wire.Token](t, nodetest.Request(t, http.MethodPost, base+"/v1/tokens", `{"role":"admin"}`))
 
+	created := time.Now()
+	proctest.Eventually(t, "the token is archived", func() error {
+		found := backupTask(t, []*proctest.Node{{URL: base}}, store, "--token", token.Token, "list")
+		if until := found.Backups[0].Until; !until.After(created) {
+			return fmt.Errorf("until %v", until)
+		}
+		return nil
+	})
+
 	bin := programs(t)
 	dirs := t.TempDir()
 	script := strings.NewReplacer("/mnt/backups", store, "2026-12-18T10:15:00Z", moment.Format(time.RFC3339Nano),
@@ -299,18 +308,27 @@ func TestBackupPage(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	wantText(t, string(out), "Tokens that were revoked after this state work again")
-	wantText(t, string(out), "This state has no tokens")
+	wantText(t, string(out), "The revocations of tokens up to")
 	wantText(t, string(out), "Restart any `snipctl import --watch`")
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	// The second restore is from before the token was created, so its node needs no token.
-	for dir, status := range map[string]int{"1": http.StatusUnauthorized, "2": http.StatusOK} {
+	// The second restore is from before the token was created, and its node stays closed all the same.
+	root := strings.Repeat("secret", 8)
+	rootFile := filepath.Join(t.TempDir(), "root-token")
+	if err := os.WriteFile(rootFile, []byte(root), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range []string{"1", "2"} {
 		base, stop := nodetest.StartIn(t, filepath.Join(dirs, dir))
-		if got, text := nodetest.Send(t, http.MethodGet, base+docs+"/before", ""); got != status {
-			t.Errorf("restored %s: status %d, want %d: %s", dir, got, status, text)
+		if got, text := nodetest.Send(t, http.MethodGet, base+docs+"/before", ""); got != http.StatusUnauthorized {
+			t.Errorf("restored %s: status %d: %s", dir, got, text)
 		}
+		if err := stop(); err != nil {
+			t.Error(err)
+		}
+		base, stop = nodetest.StartIn(t, filepath.Join(dirs, dir), "--root-token-file", rootFile)
+		nodetest.Request(t, http.MethodGet, base+docs+"/before", "", "Authorization", "Bearer "+root)
 		if err := stop(); err != nil {
 			t.Error(err)
 		}
