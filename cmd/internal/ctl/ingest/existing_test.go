@@ -25,8 +25,9 @@ func TestAnImportComparesTheSettingsWithAnExistingCollection(t *testing.T) {
 	for i, tt := range []struct{ name, settings, lines, flags, report, message string }{
 		{"owners share an id", perOwner, shared, undo, stops, "snipctl export"},
 		{
-			"the way out repeats the flags", perOwner, shared, undo + " --prefix old- --owner agent/a --drop-vectors",
-			stops, `--only-missing --prefix "old-" --owner "agent/a" --drop-vectors &&`,
+			"the way out repeats the flags", perOwner, exportLine("ter", "b", "y"),
+			undo + " --prefix la --owner agent/b --drop-vectors",
+			stops, `--only-missing --prefix "la" --owner "agent/b" --drop-vectors &&`,
 		},
 		{"a dry run stops too", perOwner, shared, undo + " --dry-run", stops, "per_owner"},
 		{"a later write has taken an id", perOwner, exportLine("later", "b", "y"), undo, stops, `"later"`},

@@ -1,6 +1,7 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ func (j *Job) checkOwners(
 		case namesOther && j.isFolder():
 			refused[item.File] = item.Err
 		case namesOther, errors.Is(item.Err, importer.ErrIDCollision):
-			return nil, fmt.Errorf("nothing is imported: %s: %w", item.File, item.Err)
+			return nil, fmt.Errorf("nothing is imported: %s: %w", cmp.Or(item.File, j.Name), item.Err)
 		}
 	}
 	return refused, nil
