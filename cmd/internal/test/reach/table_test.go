@@ -301,6 +301,7 @@ var langChainCalls = []call{
 	{"max_marginal_relevance_search_by_vector", finds, "as forced owners ids" + filters},
 	{"get_by_ids", readsListed, "as forced ids"},
 	{"delete", clears, "as forced ids"},
+	{"adelete", clears, "as forced ids"},
 	{"add_texts", stores, "as forced"},
 }
 
@@ -364,9 +365,8 @@ var exceptions = []exception{
 	// The tool read accepts "ids" as a synonym of "id". If both are given, "ids" is treated as an unknown argument.
 	{"mcp", "read", []condition{{"ids=ana1,team2", all, label}}},
 
-	// In these calls, owner and tags describe the document to write, and don't select documents. An empty owner, such
-	// as from an empty table cell, means that the document has no owner.
-	{"python asyncio", "put put_many", []condition{{"owner=", all, 0}}},
+	// A record's empty owner, such as from an empty table cell, means that the document has no owner.
+	{"python asyncio", "put_many", []condition{{"owner=", all, 0}}},
 
 	// A Go program encodes a nil slice as null, so null may mean an empty list of ids. These routes therefore refuse
 	// it.
@@ -377,14 +377,8 @@ var exceptions = []exception{
 	// The Go client can't tell force_owner=false from an absent value. To let the file's records keep their own owners,
 	// a caller sets File.Owner and omits OwnedBy.
 	{"go", "ImportFile", []condition{{"file=ben:ben2 as=ana force_owner=false", "ana:ben2", warns}}},
-	// In these clients, a call's owner argument overrides the owners in the file, just as the collection object's owner
-	// does.
-	{"python asyncio", "put_file put_folder", []condition{
-		{"file=ben:ben2 owner=ana", "ana:ben2", warns},
-		{"file=ben:ben2 owner=ana froce_owner=true", "ana:ben2", misspelt},
-	}},
 	// A collection object's owner refuses a file that names another, as a call's owner does.
-	{"typescript", "put_file put_folder", []condition{
+	{"python asyncio typescript", "put_file put_folder", []condition{
 		{"file=ben:ben2 as=ana", none, mayRefuse},
 		{"file=ben:ben2 as=ana force_owner=null", none, mayRefuse},
 		{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", none, mayRefuse},
@@ -395,6 +389,18 @@ var exceptions = []exception{
 		{"ids=", all, 0},
 		{"ids= as=ben", "ben1 ben2", 0},
 		{"ids= where=blue", blue, 0},
+	}},
+	// None is LlamaIndex's own default for node_ids and filters. The store refuses it for owners, and if a deletion
+	// would have no condition left.
+	{"llamaindex", "query aquery", []condition{
+		{"owners=null as=ana", none, mayRefuse},
+		{"owners=null where=red", none, mayRefuse},
+	}},
+	{"llamaindex", "delete_nodes adelete_nodes", []condition{
+		{"where= as=ana", none, mayRefuse},
+		{"where=null as=ana", none, mayRefuse},
+		{"owner=null where=red", none, mayRefuse},
+		{"owners=null where=red", none, mayRefuse},
 	}},
 	// The frameworks pass their own options on to a store, so the store ignores unknown options without a warning.
 	{"langchain llamaindex", "add_texts add async_add", []condition{

@@ -226,6 +226,8 @@ def test_owners(db: snipdb.Client, name: str) -> None:
     assert values(ole) is None
     save(ole, state="ole")
     assert (len(list(ole.list(None))), list(SnipdbSaver(db, name).list(None))) == (1, [])
+    with pytest.raises(TypeError, match="thread_id can't be None"):
+        ole.list({"configurable": {"thread_id": None}})
     ole.delete_thread("t1")
     assert values(ida) == {"state": "i" * 5000}
     asynchronous: Any = snipdb.AsyncClient("n1")
@@ -235,8 +237,8 @@ def test_owners(db: snipdb.Client, name: str) -> None:
 
 def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
     """Without an owner, each thread is an owner. Large values are in documents of their own."""
-    owners = (None, ("user", "ida"), ("user", "ben"))
-    savers = [SnipdbSaver(db.collection(name, owner=owner, ids="per_owner")) for owner in owners]
+    docs = db.collection(name, ids="per_owner")
+    savers = [SnipdbSaver(one) for one in (docs, docs.for_owner(("user", "ida")), docs.for_owner(("user", "ben")))]
     states = [random.Random(seed).randbytes(5000) for seed in range(3)]
     for saver, state in zip(savers, states, strict=True):
         save(saver, save(saver, large=state[::-1]), large=state)

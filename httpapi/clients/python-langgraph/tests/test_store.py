@@ -199,10 +199,9 @@ def test_values_become_json(store: SnipdbStore) -> None:
 
 
 def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
-    ida, ben, everybody = (
-        SnipdbStore(db.collection(name, owner=owner, ids="per_owner"))
-        for owner in (("user", "ida"), ("user", "ben"), None)
-    )
+    shared = db.collection(name, ids="per_owner")
+    ida, ben = (SnipdbStore(shared.for_owner(("user", user))) for user in ("ida", "ben"))
+    everybody = SnipdbStore(shared)
     ida.put(("drinks",), "k", {"text": "green tea"})
     ben.put(("drinks",), "k", {"text": "black tea"})
     ben.delete(("drinks",), "k")

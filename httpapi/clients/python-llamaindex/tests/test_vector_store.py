@@ -158,9 +158,8 @@ def test_options_of_mmr(store: SnipdbVectorStore) -> None:
 def test_ids_per_owner() -> None:
     with snipdb.Client(NODES) as db:
         docs = db.collection(f"fruits-{uuid4()}", ids="per_owner")
-        ida, ben, everybody = (
-            SnipdbVectorStore(docs.for_owner(owner)) for owner in (("user", "ida"), ("user", "ben"), None)
-        )
+        ida, ben = (SnipdbVectorStore(docs.for_owner(("user", user))) for user in ("ida", "ben"))
+        everybody = SnipdbVectorStore(docs)
         for store, color in ((ida, "red"), (ben, "green")):
             store.add([TextNode(id_=id, text=color, embedding=[1, 0], metadata={"color": color}) for id in "xy"])
         red = MetadataFilters(filters=[MetadataFilter(key="color", value="red")])
@@ -180,6 +179,14 @@ def test_a_deletion_ignores_no_condition(store: SnipdbVectorStore) -> None:
         store.delete_nodes(nodes_ids=["apple"])
     with pytest.raises(TypeError, match="owner"):
         store.delete("about apple", owner=("user", "ana"))
+    empties: list[dict[str, Any]] = [{"owner": None}, {"node_ids": None}, {"filters": MetadataFilters(filters=[])}]
+    for empty in empties:
+        with pytest.raises(TypeError, match=next(iter(empty))):
+            store.delete_nodes(**empty)
+    with pytest.raises(TypeError, match="owner"):
+        store.delete("about apple", owner=None)
+    with pytest.raises(TypeError, match="owners"):
+        store.query(VectorStoreQuery(query_embedding=[1, 0]), owners=None)
     with pytest.warns(RuntimeWarning, match="reason"):
         store.delete_nodes(["pear"], reason="eaten")
     assert [node.node_id for node in store.get_nodes()] == ["apple", "lemon"]

@@ -52,9 +52,10 @@ async def _outcome(db: Client, call: Call, raw: dict[str, Any]) -> dict[str, str
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always", RuntimeWarning)
         try:
-            force_owner = "forced" in options or None
-            owner = options.pop("forced" if force_owner else "as", None)
-            docs = db.collection(raw["collection"], owner=owner, force_owner=force_owner)
+            scope = {"force_owner": True, "owner": options.pop("forced")} if "forced" in options else {}
+            if "as" in options:
+                scope["owner"] = options.pop("as")
+            docs = db.collection(raw["collection"], **scope)
             result = await _completed(call(docs, Request(raw["call"], raw["id"], Path(raw["file"]), options)))
         except (snipdb.Error, TypeError, ValueError) as error:
             return {"refusal": repr(error)}

@@ -68,16 +68,18 @@ def test_a_copy_keeps_its_times(db: Any, source: Any, endpoints: list[str], read
 
 
 @pytest.mark.parametrize("protocol", range(2, pickle.HIGHEST_PROTOCOL + 1))
-def test_pickles_pass_between_releases(monkeypatch: pytest.MonkeyPatch, protocol: int) -> None:
+def test_older_pickles_load(monkeypatch: pytest.MonkeyPatch, protocol: int) -> None:
     doc = snipdb.Document("n1", ["text"], original_times=TIMES)
     saved = pickle.dumps(doc, protocol)
     assert pickle.loads(saved).original_times == TIMES  # noqa: S301
+    assert snipdb.Document.__new__(snipdb.Document, TIMES).original_times == TIMES  # what a pickle of 307f70b calls
 
-    older = make_dataclass("Document", [name for name in asdict(doc) if name != "original_times"], slots=True)
+    fields = {name: value for name, value in asdict(doc).items() if name != "original_times"}
+    older = make_dataclass("Document", fields, slots=True)
     older.__module__ = snipdb.Document.__module__
     with monkeypatch.context() as patch:
         patch.setattr(f"{older.__module__}.Document", older)
-        saved_by_older = pickle.dumps(pickle.loads(saved), protocol)  # noqa: S301
+        saved_by_older = pickle.dumps(older(**fields), protocol)
     assert pickle.loads(saved_by_older) == doc  # noqa: S301
     assert pickle.loads(saved_by_older).original_times is None  # noqa: S301
 
@@ -102,14 +104,14 @@ def test_an_edit_is_saved_now(source: Any, endpoints: list[str]) -> None:
     assert times_in(source, endpoints)["renewed_at"] > TIMES["saved_at"]
 
 
-def test_the_owner_of_a_document_from_json_is_not_used_silently(endpoints: list[str]) -> None:
+def test_the_owner_of_a_document_from_json_is_refused(endpoints: list[str]) -> None:
     with snipdb.Client(endpoints) as db:
         ben = db.collection(f"json-{uuid4()}", owner=("user", "ben"), ids="per_owner")
         ben.put("n1", "text")
         (doc,) = ben.list()
         saved = through_json(doc)
         ana = ben.for_owner(("user", "ana"))
-        with pytest.warns(RuntimeWarning, match="set its owner to None"):
+        with pytest.raises(snipdb.PutManyError, match="remove its owner"):
             ana.put_many([saved])
         ana.put_many([replace(saved, owner=None)])
         assert [copy.text for copy in ana.list()] == ["text"]

@@ -43,6 +43,5 @@ def test_a_permanent_fact_returns(db: Any) -> None:
     trip = memory.remember("Ben is in Rome.", days=7, replaces=home.id, keep_permanent=True)
     assert (home.returning, trip.returning, trip.to_dict()["returning"]) == ([], [home.id], [home.id])
     assert pickle.loads(pickle.dumps(trip)).returning == [home.id]  # noqa: S301  # the test has made the pickle
-    assert b"returning" not in pickle.dumps(home)  # an older client has no such attribute
     memory.delete(trip.id)
     assert [fact.id for fact in memory.recall()] == [home.id]

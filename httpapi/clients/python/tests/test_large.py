@@ -66,22 +66,27 @@ def proxy(monkeypatch: pytest.MonkeyPatch) -> Proxy:
 
 
 @pytest.fixture
-def mine(db: Any) -> Any:
+def everybody(db: Any) -> Any:
+    return db.collection(f"large-{uuid4()}", ids="per_owner")
+
+
+@pytest.fixture
+def mine(everybody: Any) -> Any:
     """Return an owner's collection that has the old version of n1."""
-    notes = db.collection(f"large-{uuid4()}", ids="per_owner", owner=OWNER)
+    notes = everybody.for_owner(OWNER)
     notes.put("n1", OLD)
     return notes
 
 
 @each_write
-def test_whole_or_refused(mine: Any, proxy: Proxy, write: Write) -> None:
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+def test_whole_or_refused(everybody: Any, mine: Any, proxy: Proxy, write: Write) -> None:
+    everybody.configure(quota=ROOM_FOR_TWO)
     with pytest.raises(snipdb.Error) as caught:
         write(mine, TEXTS)
     assert (caught.value.code, caught.value.outcome) == ("quota_exceeded", "not_applied")
     assert mine.get("n1").texts == OLD
 
-    mine.for_owner(None).configure(quota={})
+    everybody.configure(quota={})
     write(mine, TEXTS)
     assert mine.get("n1").texts == TEXTS
     assert not any(request.url.path.endswith("/snippets") for request in proxy.requests)
@@ -128,14 +133,14 @@ def test_parts_fit_the_default_limit_of_nginx(mine: Any, proxy: Proxy, write: Wr
 
 @each_write
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_document_that_only_nginx_finds_large(mine: Any, proxy: Proxy, write: Write) -> None:
+def test_a_document_that_only_nginx_finds_large(everybody: Any, mine: Any, proxy: Proxy, write: Write) -> None:
     proxy.limit, proxy.is_nginx = 1 << 20, True
-    mine.for_owner(None).configure(quota={"bytes": 1_000_000})
+    everybody.configure(quota={"bytes": 1_000_000})
     with pytest.raises(snipdb.Error, match="the earlier parts were undone"):
         write(mine, TEXTS[:2])
     assert mine.get("n1").texts == OLD
 
-    mine.for_owner(None).configure(quota={})
+    everybody.configure(quota={})
     write(mine, TEXTS[:2])
     assert mine.get("n1").texts == TEXTS[:2]
 
@@ -157,9 +162,11 @@ def exported(notes: Any, endpoints: list[str]) -> bytes:
 @each_write
 @pytest.mark.parametrize("old", [OLD, ["o" * 700_000] * 2], ids=["short", "long"])
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_refused_part(mine: Any, proxy: Proxy, endpoints: list[str], write: Write, old: list[str]) -> None:
+def test_a_refused_part(
+    *, everybody: Any, mine: Any, proxy: Proxy, endpoints: list[str], write: Write, old: list[str]
+) -> None:
     mine.put("n1", old, title="Old", metadata={"n": 2**64 - 1}, vectors=[[1, 0], [0, 1]])
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    everybody.configure(quota=ROOM_FOR_TWO)
     before = exported(mine, endpoints)
     proxy.limit = 1 << 20
     with pytest.raises(snipdb.Error, match="the earlier parts were undone") as caught:
@@ -169,7 +176,9 @@ def test_a_refused_part(mine: Any, proxy: Proxy, endpoints: list[str], write: Wr
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+def test_parts_keep_the_times_of_a_former_version(
+    everybody: Any, mine: Any, proxy: Proxy, endpoints: list[str]
+) -> None:
     proxy.limit, proxy.is_nginx = 1 << 20, True
     line = {
         "id": "n1",
@@ -190,7 +199,7 @@ def test_parts_keep_the_times_of_a_former_version(mine: Any, proxy: Proxy, endpo
         mine.put_many([line])
         assert not changed()
 
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    everybody.configure(quota=ROOM_FOR_TWO)
     with pytest.raises(snipdb.Error, match="undone"):
         mine.put("n1", TEXTS)
     assert not changed()
@@ -226,18 +235,18 @@ def test_parts_give_the_expiry_of_one_put(mine: Any, proxy: Proxy, own_ms: int, 
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_refused_part_of_a_new_document(mine: Any, proxy: Proxy) -> None:
+def test_a_refused_part_of_a_new_document(everybody: Any, mine: Any, proxy: Proxy) -> None:
     proxy.limit = 2 << 20
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    everybody.configure(quota=ROOM_FOR_TWO)
     with pytest.raises(snipdb.Error, match="undone"):
         mine.put("n2", TEXTS)
     assert mine.get("n2") is None
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_no_parts_above_the_quota(mine: Any, proxy: Proxy) -> None:
+def test_no_parts_above_the_quota(everybody: Any, mine: Any, proxy: Proxy) -> None:
     mine.put("n1", TEXTS)
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    everybody.configure(quota=ROOM_FOR_TWO)
     proxy.limit = 1 << 20
     with pytest.raises(snipdb.QuotaError, match="above its quota"):
         mine.put("n1", TEXTS[1:])
@@ -246,7 +255,9 @@ def test_no_parts_above_the_quota(mine: Any, proxy: Proxy) -> None:
 
 
 @pytest.mark.filterwarnings("ignore:.*written in parts")
-def test_a_write_before_the_first_part_is_put_back(mine: Any, proxy: Proxy, endpoints: list[str]) -> None:
+def test_a_write_before_the_first_part_is_put_back(
+    everybody: Any, mine: Any, proxy: Proxy, endpoints: list[str]
+) -> None:
     def interfere(request: httpx.Request) -> None:
         if request.method == "PUT" and "if-match" in request.headers:
             proxy.before = lambda _: None
@@ -254,7 +265,7 @@ def test_a_write_before_the_first_part_is_put_back(mine: Any, proxy: Proxy, endp
                 other.collection(name, owner=OWNER).put("n1", "theirs")
 
     name = mine.info().name
-    mine.for_owner(None).configure(quota=ROOM_FOR_TWO)
+    everybody.configure(quota=ROOM_FOR_TWO)
     proxy.limit, proxy.before = 2 << 20, interfere
     with pytest.raises(snipdb.Error, match="undone"):
         mine.put("n1", TEXTS)

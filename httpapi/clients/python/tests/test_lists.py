@@ -62,23 +62,20 @@ def test_a_document_that_was_read_gets_the_owner_of_the_collection(db: Any) -> N
     guest.put("read", "text")
     doc = guest.get("read")
     of_ben = everybody.put("other", "text", owner=BEN)
-    copies = [
-        (ANA, doc),
-        (ANA, copy.deepcopy(doc)),
-        (ANA, snipdb.Document(**asdict(doc))),
-        (GUEST, replace(doc, owner=GUEST)),
-        (GUEST, snipdb.Document("", ["text"], owner=doc.owner)),
-        (BEN, replace(doc, owner=of_ben.owner)),
-        (BEN, replace(doc, owner=doc.owner._replace(id="ben"))),
-        (BEN, replace(doc, owner=doc.owner._make(BEN))),  # as copy.replace does
-    ]
-    with pytest.warns(RuntimeWarning, match="as a pair"):  # the warning is about the copy made by asdict
-        ids = account.put_many(replace(one, id=str(n)) for n, (_, one) in enumerate(copies))
-    assert [one.owner for one in everybody.get(ids)] == [owner for owner, _ in copies]
+    copies = [doc, copy.deepcopy(doc), snipdb.Document(**asdict(doc))]
+    ids = account.put_many(replace(one, id=str(n)) for n, one in enumerate(copies))
+    assert [one.owner for one in everybody.get(ids)] == [ANA] * len(copies)
+    for assigned in (
+        replace(doc, owner=GUEST),
+        snipdb.Document("new", ["text"], owner=doc.owner),
+        replace(doc, owner=of_ben.owner),
+        replace(doc, owner=doc.owner._replace(id="ben")),
+        replace(doc, owner=doc.owner._make(BEN)),  # as copy.replace does
+    ):
+        with pytest.raises(snipdb.PutManyError, match="the record names"):
+            account.put_many([assigned])
     everybody.put_many([replace(doc, id="kept")])
     assert guest.get("kept")
-    with pytest.warns(RuntimeWarning, match="owners that they name"):
-        account.put_many([{"id": "line", "owner": GUEST._asdict(), "snippets": [{"content": "text"}]}])
 
 
 def test_a_global_id_is_refused_for_another_owner(notes: Any) -> None:
@@ -94,9 +91,11 @@ def test_revisions_do_not_decide_on_the_owner(notes: Any) -> None:
     notes.batch([{"op": "put", "id": owner.id, "text": "text", "owner": owner} for owner in (GUEST, BEN)])
     doc, of_ben = notes.get(["guest", "ben"])
     assert doc.revision == of_ben.revision
-    copies = [replace(doc, owner=of_ben.owner), replace(doc, revision=0), replace(doc, updated_at=None)]
+    with pytest.raises(snipdb.PutManyError, match="the record names"):
+        notes.for_owner(ANA).put_many([replace(doc, owner=of_ben.owner)])
+    copies = [replace(doc, revision=0), replace(doc, updated_at=None)]
     ids = notes.for_owner(ANA).put_many(replace(one, id=str(n)) for n, one in enumerate(copies))
-    assert [one.owner for one in notes.get(ids)] == [BEN, ANA, ANA]
+    assert [one.owner for one in notes.get(ids)] == [ANA, ANA]
 
 
 def test_the_fields_of_a_hit_are_json(notes: Any) -> None:

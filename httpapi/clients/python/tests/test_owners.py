@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import inspect
 import pickle
 import threading
 from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import product
 from typing import Any
 from uuid import uuid4
 
@@ -56,55 +59,143 @@ def test_writes_of_several_requests_keep_to_the_owner(db: Any, name: str) -> Non
     large = ["x" * 900_000] * 3
     everybody.put("x", large, owner=A1)
     assert everybody.put("x", "split", owner=A2, split=True).texts == ["split"]
-    assert [everybody.for_owner(owner).get("x").texts for owner in (None, A1)] == [["ownerless"], large]
+    assert [notes.get("x").texts for notes in (everybody, everybody.for_owner(A1))] == [["ownerless"], large]
 
-    embedded = db.collection(f"{name}-embedded", ids="per_owner", embedder="local", owner=A1)
-    embedded.put_many([("x", "mine"), {"id": "x", "text": "yours", "owner": A2}], wait="embedded")
-    assert [doc.embedded for doc in embedded.for_owner(None).list()] == [True, True]
+    embedded = db.collection(f"{name}-embedded", ids="per_owner", embedder="local")
+    embedded.put_many(({"id": "x", "text": owner.id, "owner": owner} for owner in (A1, A2)), wait="embedded")
+    assert [doc.embedded for doc in embedded.list()] == [True, True]
 
 
-RECORDS: dict[str, Callable[[Any], object]] = {
-    "mapping": lambda notes: notes.put_many([{"id": "x", "text": "new", "owner": A2}]),
-    "export": lambda notes: notes.put_many([{"id": "x", "snippets": [{"content": "new"}], "owner": A2.to_dict()}]),
-    "export in capitals": lambda notes: notes.put_many(
-        [{"id": "x", "snippets": [{"content": "new"}], "owner": A1.to_dict(), "Owner": A2.to_dict()}]
+CONDITIONS = {
+    "search": ("owners", "ids"),
+    "recall": ("owners", "ids"),
+    **dict.fromkeys(("list", "page", "count", "count_by"), ("owner", "owners")),
+    **dict.fromkeys(("put", "put_file", "put_folder"), ("owner",)),
+    **dict.fromkeys(("get", "forget"), ("ids",)),
+    "delete": ("ids", "where", "owner", "created_since", "created_before", "updated_since", "updated_before"),
+    "update_many": ("where", "owner", "created_since", "created_before", "updated_since", "updated_before"),
+}
+REQUIRED: dict[str, dict[str, object]] = {
+    "count_by": {"field": "n"},
+    "put": {"id": "x", "text": "new"},
+    "put_file": {"file": b"new", "name": "x.txt"},
+    "put_folder": {"folder": "missing"},
+    "delete": {"where": {"n": 1}},
+    "update_many": {"where": {"n": 1}, "metadata": {"n": 2}},
+}
+
+
+def test_all_calls_with_owners_or_ids_are_listed() -> None:
+    for call, method in inspect.getmembers(snipdb.Collection, inspect.isfunction):
+        if call not in ("for_owner", "__init__"):
+            names = inspect.signature(method).parameters.keys() & {"owner", "owners", "ids"}
+            assert names <= {*CONDITIONS.get(call, ())}, call
+
+
+@pytest.mark.parametrize(("call", "condition"), [(call, one) for call, some in CONDITIONS.items() for one in some])
+def test_none_is_no_condition(notes: Any, call: str, condition: str) -> None:
+    for docs in (notes, notes.for_owner(A1)):
+        with pytest.raises(TypeError, match=f"{condition} can't be None"):
+            [*getattr(docs, call)(**REQUIRED.get(call, {}) | {condition: None})]  # list runs only when it is iterated
+
+
+def test_an_empty_value_reaches_nobody(db: Any, name: str) -> None:
+    everybody = db.collection(name, ids="per_owner")
+    everybody.put_many({"id": "x", "text": "old", "owner": owner, "metadata": {"n": 1}} for owner in (None, A1, A2))
+    before = [*everybody.list(where=None, created_before=None)]
+    assert len(before) == 3
+    calls: list[Callable[[Any], object]] = [
+        everybody.for_owner,
+        lambda empty: db.collection(name, owner=empty),
+        lambda empty: everybody.count(owner=empty),
+        lambda empty: everybody.count(owners=empty),
+        lambda empty: everybody.put("x", "new", owner=empty),
+        lambda empty: everybody.delete(empty, where={"n": 1}),
+        lambda empty: everybody.delete(where=empty),
+        lambda empty: everybody.delete(where={"n": 1}, created_before=empty),
+        lambda empty: everybody.delete(where={"n": 1}, owner=empty),
+        lambda empty: everybody.update_many({"n": 1}, metadata={"n": 2}, owner=empty),
+        lambda empty: everybody.batch([{"op": "delete", "id": "x", "owner": empty}]),
+        lambda empty: everybody.batch([{"op": "update", "id": "x", "title": "new", "revision": empty}]),
+    ]
+    empties: list[object] = [None, "", (), [], {}]
+    for call, empty in product(calls, empties):
+        with pytest.raises(TypeError if empty is None else (TypeError, ValueError, snipdb.Error)):
+            call(empty)
+    for condition, empty in product(("where", "created_before"), ("", ())):
+        with pytest.raises(TypeError, match=condition):
+            everybody.count(**{condition: empty})
+    with pytest.raises(TypeError, match="where can't be None"):
+        everybody.update_many(None, metadata={"n": 2}, owner=A1)
+    assert [*everybody.list()] == before
+
+
+RECORDS: dict[str, Callable[[Any, Any], object]] = {
+    "mapping": lambda notes, owner: notes.put_many([{"id": "x", "text": "new", "owner": owner}]),
+    "export": lambda notes, owner: notes.put_many([{"id": "x", "snippets": [{"content": "new"}], "owner": owner}]),
+    "export in capitals": lambda notes, owner: notes.put_many(
+        [{"id": "x", "snippets": [{"content": "new"}], "owner": A1.to_dict(), "Owner": owner}]
     ),
-    "Document": lambda notes: notes.put_many([snipdb.Document("x", ["new"], owner=A2)]),
-    "batch": lambda notes: notes.batch([{"op": "put", "id": "x", "text": "new", "owner": A2}]),
+    "Document": lambda notes, owner: notes.put_many([snipdb.Document("x", ["new"], owner=owner)]),
+    "batch": lambda notes, owner: notes.batch([{"op": "put", "id": "x", "text": "new", "owner": owner}]),
 }
 
 
 @pytest.mark.parametrize("write", RECORDS.values(), ids=RECORDS)
-@pytest.mark.parametrize(
-    "case",
-    [(True, A1, "is stored under the owner of this collection"), (None, A2, "force_owner=True"), (False, A2, "")],
-    ids=["forced", "default", "allowed"],
-)
-def test_a_record_names_another_owner(
-    db: Any, name: str, write: Any, case: Any, recwarn: pytest.WarningsRecorder
-) -> None:
-    force_owner, owner, warning = case
+@pytest.mark.filterwarnings("error:snipdb")
+def test_a_record_does_not_choose_its_owner(db: Any, name: str, write: Any) -> None:
     everybody = db.collection(name, ids="per_owner")
-    everybody.put("x", "old", owner=A2)
-    write(everybody.for_owner(A1, force_owner=force_owner))
-    assert texts(everybody) == {(A2, "x"): "old", (owner, "x"): "new"}
-    shown = [str(one.message) for one in recwarn if one.category is RuntimeWarning]
-    assert [warning in text for text in shown] == ([True] if warning else [])
+    mine = everybody.for_owner(A1)
+    mine.put("x", "old", owner=A2)
+    with pytest.raises(snipdb.Error, match="force_owner=True") as caught:
+        write(mine, A2.to_dict())
+    assert (caught.value.code, caught.value.outcome, caught.value.id) == ("forbidden", "not_applied", "x")
+    assert texts(everybody) == {(A2, "x"): "old"}
+    for notes, owner in ((mine, None), (mine, A1.to_dict()), (mine.for_owner(A1, force_owner=True), A2.to_dict())):
+        write(notes, owner)
+        assert texts(everybody) == {(A2, "x"): "old", (A1, "x"): "new"}
+        mine.delete("x")
+
+
+def test_a_refused_record_stops_no_other(notes: Any) -> None:
+    with pytest.raises(snipdb.PutManyError) as caught:
+        notes.for_owner(A1).put_many([("x", "mine"), {"id": "y", "text": "yours", "owner": A2}, ("z", "mine")])
+    assert ([error.id for error in caught.value.errors], caught.value.outcome) == (["y"], "unknown")
+    assert texts(notes) == {(A1, "x"): "mine", (A1, "z"): "mine"}
+
+
+@pytest.mark.parametrize("force_owner", [None, True])
+def test_a_batch_deletes_nothing_of_another_owner(notes: Any, force_owner: object) -> None:
+    notes.put("x", "old", owner=A2)
+    with pytest.raises(ValueError if force_owner else snipdb.Error, match="a2"):
+        notes.for_owner(A1, force_owner=force_owner).batch([{"op": "delete", "id": "x", "owner": A2}])
+    assert notes.count() == 1
+
+
+def test_force_owner_can_not_be_turned_off(db: Any, notes: Any) -> None:
+    for call in (
+        partial(db.collection, "notes", owner=A1),
+        partial(notes.for_owner, A1),
+        partial(notes.put_file, b"text", name="x.txt", owner=A1),
+        partial(notes.put_folder, "missing", owner=A1),
+    ):
+        with pytest.raises(ValueError, match="use a collection without an owner"):
+            call(force_owner=False)
 
 
 def test_a_forced_owner_stays() -> None:
     """The table in cmd/internal/test/reach tries each call on documents with a forced owner."""
     with snipdb.Client("http://n1:8001") as db:
         with pytest.raises(ValueError, match="needs an owner"):
-            db.collection("notes").for_owner(None, force_owner=True)
+            db.collection("notes", force_owner=True)
         forced = db.collection("notes", owner=A1, force_owner=True)
         for same in (forced, forced.for_owner(A1), pickle.loads(pickle.dumps(forced))):  # noqa: S301
             assert repr(same).endswith("owner=('agent', 'a1'), force_owner=True)")
             with pytest.raises(ValueError, match="can't name"):
                 same.count(owners=[A1, A2])
-        for owner, force_owner in ((A2, None), (A2, True), (None, None), (A1, False)):
+        for force_owner in (None, True):
             with pytest.raises(ValueError, match="for_owner can't change"):
-                forced.for_owner(owner, force_owner=force_owner)
+                forced.for_owner(A2, force_owner=force_owner)
 
 
 def test_ids_are_fixed(db: Any, name: str) -> None:
@@ -184,8 +275,8 @@ def test_owners_token(secured: tuple[snipdb.Client, snipdb.Client, snipdb.Client
         writer.collection("memory", ids="per_owner", create_collection=False).put("x", "text")
     writer.collection("memory", owner=A1, ids="per_owner").put("x", "mine")
     admin.collection("memory", owner=A2).put("x", "yours")
-    for owner in (A1, None):
-        mine = reader.collection("memory", owner=owner, ids="per_owner")
+    memory = reader.collection("memory", ids="per_owner")
+    for mine in (memory, memory.for_owner(A1)):
         assert [doc.text for doc in mine.get(["x"], consistency="linearizable")] == ["mine"]
         assert [change.owner for change in mine.changes()] == [A1]
         assert mine.usage().documents == 1

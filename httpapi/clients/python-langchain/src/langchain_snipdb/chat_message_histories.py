@@ -63,7 +63,10 @@ class SnipdbChatMessageHistory(BaseChatMessageHistory):
             raise
 
     def clear(self) -> None:
-        self.collection.delete(where=self._session or None, owner=self._owner)
+        if self._session:
+            self.collection.delete(where=self._session)
+        else:
+            self.collection.delete(owner=self._owner)
 
 
 def _turn(doc: snipdb.Document) -> str:

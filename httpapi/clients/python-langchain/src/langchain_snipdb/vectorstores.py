@@ -2,6 +2,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from itertools import zip_longest
+from types import EllipsisType
 from typing import Any
 
 import snipdb
@@ -46,8 +47,7 @@ class SnipdbVectorStore(VectorStore):
 
         An empty text, such as a blank page, is stored with its metadata, but no search finds it.
         """
-        owner = other.get("owner")
-        if owner is not None and self.collection.for_owner(owner).owner not in (None, self.collection.owner):
+        if "owner" in other and self.collection.for_owner(other["owner"]).owner != self.collection.owner:
             raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         texts = list(texts)
         if not texts:
@@ -68,19 +68,24 @@ class SnipdbVectorStore(VectorStore):
             wait=None if self._embedding else "embedded",
         )
 
-    def delete(self, ids: list[str] | None = None, **other: Any) -> bool:
-        """Delete documents by their ids, or all."""
+    def delete(self, ids: list[str] | EllipsisType | None = ..., **other: Any) -> bool:
+        """Delete documents by their ids, or all if the call has no argument."""
+        if ids is None:
+            raise TypeError("ids can't be None. To delete all documents, call delete() without an argument")
         if other:  # an unknown argument may be a filter, so don't delete everything
             raise TypeError(f"delete takes ids, not {', '.join(other)}. For a filter: collection.delete(where=...)")
-        if ids is not None:
+        if not isinstance(ids, EllipsisType):
             self.collection.delete(ids)
             return True
         by_owner: dict[snipdb.Owner | None, list[str]] = {}  # several owners may have the same id
         for doc in self.collection.list(texts=False):
             by_owner.setdefault(doc.owner, []).append(doc.id)
         for owner, owned in by_owner.items():
-            self.collection.for_owner(owner).delete(owned)
+            (self.collection.for_owner(owner) if owner else self.collection).delete(owned)
         return True
+
+    async def adelete(self, ids: list[str] | EllipsisType | None = ..., **other: Any) -> bool:
+        return await run_in_executor(None, self.delete, ids, **other)
 
     def get_by_ids(self, ids: Sequence[str], /) -> list[Document]:
         return [
@@ -138,7 +143,7 @@ class SnipdbVectorStore(VectorStore):
     def _relevance(self, hit: snipdb.Hit, search: dict[str, Any]) -> float:
         if "vector" in search:
             return min(max(self._similarity(hit, search), 0.0), 1.0)
-        return min(max(hit.score, 0.0), 1.0) if hit.relevance is None else hit.relevance  # older nodes send none
+        return hit.relevance
 
     def _query(self, query: str) -> dict[str, Any]:
         return {"vector": self._embedding.embed_query(query)} if self._embedding else {"text": query}

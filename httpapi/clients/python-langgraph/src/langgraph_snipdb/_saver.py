@@ -37,7 +37,7 @@ from langgraph.checkpoint.base import (
 )
 from langgraph.checkpoint.serde.base import SerializerProtocol
 
-from ._collections import refuse_asynchronous
+from ._collections import of_owner, refuse_asynchronous
 
 PART = 1_000_000  # characters of a text, which has at most 1 MiB
 MAX_FILTERED = 1000  # characters of metadata that the nodes filter by
@@ -100,6 +100,8 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     ) -> Iterator[CheckpointTuple]:
         """Go through checkpoints, newest first; those of subgraphs come after the others."""
         place = config["configurable"] if config else {}
+        if place.get("thread_id", "") is None:
+            raise TypeError("thread_id can't be None. To list the checkpoints of all threads, leave it out")
         names = {
             operator: get_checkpoint_id(given)
             for operator, given in (("$eq", config), ("$lt", before))
@@ -164,7 +166,10 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
                 self._of(thread).append(id, text)
 
     def delete_thread(self, thread_id: str) -> None:
-        self._docs.delete(where=self._tag(thread_id) or None, owner=self._owner(thread_id))
+        if self._docs.owner:
+            self._docs.delete(where=self._tag(thread_id))
+        else:
+            self._docs.delete(owner=self._owner(thread_id))
 
     def delete_for_runs(self, run_ids: Sequence[str]) -> None:
         self._delete(self._list(None, {"metadata.run_id": {"$in": [*run_ids]}}))
@@ -281,8 +286,8 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     def _list(self, thread: str | None, where: dict[str, Any] | None = None, **more: Any) -> Iterator[snipdb.Document]:
         scope = {"thread": {"$exists": bool(self._docs.owner)}} if thread is None else self._tag(thread)
-        owner = None if thread is None else self._owner(thread)
-        return self._docs.list((where or {}) | scope, owner=owner, order="-id", consistency="linearizable", **more)
+        docs = self._docs if thread is None else self._of(thread)
+        return docs.list((where or {}) | scope, order="-id", consistency="linearizable", **more)
 
     def _create(self, id: str, thread: str, text: str, metadata: dict[str, Any]) -> bool:
         """Create a document, or return False if there is one."""
@@ -303,7 +308,7 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
             if names := _names([*doc.texts, *(blob.text for blob in _blobs(doc))]):
                 parts.setdefault(_thread(doc), set()).update(names)
         for owner, owned in ids.items():
-            self._docs.for_owner(owner).delete(owned)
+            of_owner(self._docs, owner).delete(owned)
         for thread, unused in parts.items():
             for doc in self._list(thread, {"blobs": {"$exists": True}}, texts=False):
                 unused.difference_update(_names(blob.text for blob in _blobs(doc)))

@@ -32,7 +32,7 @@ from langgraph.store.base import (
     validate_op_namespace,
 )
 
-from ._collections import refuse_asynchronous
+from ._collections import of_owner, refuse_asynchronous
 from ._namespaces import Namespaces, has_path, path_of
 
 MAX_ID = 256  # bytes
@@ -191,7 +191,7 @@ class SnipdbStore(BaseStore):
         written = about.get("written_at") or doc.updated_at
         if refresh and "ttl" in about and doc.expires_at and doc.expires_at < _in(about["ttl"] * REFRESH):
             try:
-                self._docs.for_owner(doc.owner).update(doc.id, _refreshed)
+                of_owner(self._docs, doc.owner).update(doc.id, _refreshed)
             except snipdb.Error as error:
                 if error.code not in ("not_found", "forbidden"):  # it has expired, or the token only reads
                     raise
@@ -248,7 +248,7 @@ class SnipdbStore(BaseStore):
 def _score(hit: snipdb.Hit, vector: list[float] | None) -> float:
     """Return snipdb's relevance, or for the program's own vectors the cosine, as LangGraph's stores do."""
     if vector is None:
-        return hit.score if hit.relevance is None else hit.relevance  # older nodes send none
+        return hit.relevance
     if hit.vector is None:  # the metric is the cosine
         return hit.score
     return sum(a * b for a, b in zip(vector, hit.vector, strict=True)) / (math.hypot(*vector) * math.hypot(*hit.vector))

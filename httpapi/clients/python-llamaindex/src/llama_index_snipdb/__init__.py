@@ -7,7 +7,8 @@ import warnings
 from asyncio import to_thread
 from collections.abc import Sequence
 from importlib.util import find_spec
-from typing import Any
+from types import EllipsisType
+from typing import Any, TypeAlias
 
 if find_spec("snipdb") is None:  # it is no declared dependency, because pip would take whatever has that name on PyPI
     raise ModuleNotFoundError(
@@ -60,6 +61,10 @@ CONDITIONS = (
     "updated_since", "updated_before",
 )  # fmt: skip
 
+# A deletion's arguments default to ..., so that it can tell an omitted argument from None.
+_NodeIds: TypeAlias = list[str] | EllipsisType | None
+_Filters: TypeAlias = MetadataFilters | EllipsisType | None
+
 
 class SnipdbVectorStore(BasePydanticVectorStore):
     """The nodes of an index, with their texts, in a collection of their own."""
@@ -85,8 +90,7 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         return self._collection
 
     def add(self, nodes: Sequence[BaseNode], **other: Any) -> list[str]:
-        owner = other.get("owner")
-        if owner is not None and self._collection.for_owner(owner).owner not in (None, self._collection.owner):
+        if "owner" in other and self._collection.for_owner(other["owner"]).owner != self._collection.owner:
             raise TypeError("a store writes for the owner of its collection. Open it with collection.for_owner(owner)")
         return self._collection.put_many(
             {
@@ -111,15 +115,19 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         _check_unknown("delete", unknown, deletes_all=False)
         self._collection.delete(where={"ref_doc_id": ref_doc_id})
 
-    def delete_nodes(
-        self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **unknown: Any
-    ) -> None:
-        _check_unknown("delete_nodes", unknown, deletes_all=node_ids is None and not _where(filters))
-        if node_ids is not None and filters is None:
-            self._collection.delete(node_ids)
+    def delete_nodes(self, node_ids: _NodeIds = ..., filters: _Filters = ..., **unknown: Any) -> None:
+        """Delete the nodes that meet both conditions, or all nodes if the call has no argument."""
+        ids = None if isinstance(node_ids, EllipsisType) else node_ids
+        wanted = None if isinstance(filters, EllipsisType) else filters
+        deletes_all = ids is None and not _where(wanted)
+        _check_unknown("delete_nodes", unknown, deletes_all=deletes_all)
+        if deletes_all and (node_ids, filters) != (..., ...):
+            raise TypeError("node_ids or filters must select nodes. To delete all nodes, call clear()")
+        if ids is not None and wanted is None:
+            self._collection.delete(ids)
             return
-        for owner, ids in self._matching(node_ids, filters).items():
-            self._collection.for_owner(owner).delete(ids)
+        for owner, owned in self._matching(ids, wanted).items():
+            (self._collection.for_owner(owner) if owner else self._collection).delete(owned)
 
     def clear(self) -> None:
         self.delete_nodes()
@@ -143,11 +151,12 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         else:
             raise ValueError(f"snipdb has no queries of the mode {query.mode.value}")
         where = _where(query.filters)
-        if query.doc_ids:
+        if query.doc_ids is not None:
             where = {"$and": [where, {"ref_doc_id": {"$in": query.doc_ids}}]}
-        ids = query.node_ids or None  # an index has none if its store has the texts
+        # An index passes an empty list of nodes if its store has the texts.
+        selection: dict[str, Any] = {"ids": query.node_ids} if query.node_ids else {}
         more = {"syntax": "plain"} | more | options
-        hits: list[snipdb.Hit] = self._collection.search(where=where, ids=ids, limit=limit, **more)
+        hits: list[snipdb.Hit] = self._collection.search(where=where, limit=limit, **selection, **more)
         if diverse and hits:
             _, chosen = get_top_k_mmr_embeddings(
                 query.query_embedding or [],
@@ -175,9 +184,7 @@ class SnipdbVectorStore(BasePydanticVectorStore):
     async def adelete(self, ref_doc_id: str, **more: Any) -> None:
         await to_thread(self.delete, ref_doc_id, **more)
 
-    async def adelete_nodes(
-        self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None, **more: Any
-    ) -> None:
+    async def adelete_nodes(self, node_ids: _NodeIds = ..., filters: _Filters = ..., **more: Any) -> None:
         await to_thread(self.delete_nodes, node_ids, filters, **more)
 
     async def aclear(self) -> None:
@@ -205,18 +212,16 @@ def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> 
     store.
     """
     for name, value in unknown.items():
-        if value is None:
-            continue
         if deletes_all or name in CONDITIONS:
             raise TypeError(f"{call} has no argument {name!r}. Select nodes with delete_nodes(node_ids, filters)")
-        if name != "delete_from_docstore":  # this argument is meant for LlamaIndex's index, not for the store
+        if value is not None and name != "delete_from_docstore":  # which is meant for LlamaIndex's index
             warnings.warn(f"snipdb: {call} has no argument {name!r}, and ignores it", RuntimeWarning, stacklevel=3)
 
 
 def _score(hit: snipdb.Hit, query: VectorStoreQuery) -> float:
     """Return a number that cutoffs can compare: the cosine for every metric, or with words snipdb's relevance."""
     if query.mode not in BY_VECTOR:
-        return hit.score if hit.relevance is None else hit.relevance  # older nodes send none
+        return hit.relevance
     return float(similarity(query.query_embedding, hit.vector)) if query.query_embedding and hit.vector else hit.score
 
 

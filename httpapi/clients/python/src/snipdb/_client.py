@@ -10,12 +10,12 @@ from asyncio import sleep as async_sleep
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from pathlib import Path
 from time import sleep
-from typing import Any, Concatenate, Generic, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, overload
 
 from ._calls import Callback, Reply, Send, Shielded, Steps
 from ._cluster import Cluster
 from ._collection import Calls, Documents
-from ._conditions import OwnerPair
+from ._conditions import Omitted, OwnerPair, is_forced, stated
 from ._data import CollectionInfo, Document, Id, Ids, Quota, as_owner
 from ._http import AsyncConnections, Connections, options
 from ._scope import Consistency
@@ -95,23 +95,24 @@ class _Collection(Generic[C]):
         self.name = calls.name
         self.owner = as_owner(calls.owner)
 
-    def for_owner(self: S, owner: OwnerPair | None, *, force_owner: bool | None = None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
-        """Return the same collection, with the same settings, for another owner or for none. This sends no request.
+    def for_owner(self: S, owner: OwnerPair, *, force_owner: Literal[True] | None = None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+        """Return the same collection, with the same settings, for an owner. This sends no request.
 
         `force_owner` is as in Client.collection. A collection that forces its owner can't be opened for anybody else.
         """
-        if self._calls.force_owner:
-            if as_owner(owner) != self.owner or force_owner is False:
-                raise ValueError(
-                    f"the collection has force_owner=True for {self.owner!r}, which for_owner can't change. Call it on "
-                    "the collection without an owner"
-                )
-            force_owner = True
-        return type(self)(self._client, self._calls.for_owner(owner, force_owner=force_owner))
+        if owner is None:
+            raise TypeError("owner can't be None. For the documents of all owners, open the collection without one")
+        if self._calls.force_owner and as_owner(owner) != self.owner:
+            raise ValueError(
+                f"the collection has force_owner=True for {self.owner!r}, which for_owner can't change. Call it on "
+                "the collection without an owner"
+            )
+        forced = is_forced(force_owner) or self._calls.force_owner
+        return type(self)(self._client, self._calls.for_owner(owner, force_owner=forced))
 
     def __repr__(self) -> str:
         owner = f", owner={tuple(self.owner)!r}" if self.owner else ""
-        force = "" if self._calls.force_owner is None else f", force_owner={self._calls.force_owner!r}"
+        force = ", force_owner=True" if self._calls.force_owner else ""
         return f"{self._client!r}.collection({self.name!r}{owner}{force})"
 
 
@@ -282,8 +283,8 @@ class _Client(Generic[H, C]):
         self,
         name: str,
         *,
-        owner: OwnerPair | None = None,
-        force_owner: bool | None = None,
+        owner: OwnerPair | Omitted = ...,
+        force_owner: Literal[True] | None = None,
         ids: Ids | None = None,
         embedder: str | None = None,
         analyzer: str | None = None,
@@ -302,10 +303,9 @@ class _Client(Generic[H, C]):
         collection is created. With create_collection=False, only `create` creates it, and a write to a missing
         collection is the error "not_found".
 
-        The owner is only a default, unless you pass force_owner=True. Then every call reads and writes only that
-        owner's documents: an argument that names another owner raises ValueError, and a record or a file that names
-        one is stored under the collection's owner. By default, such a record in put_many or batch goes to the owner
-        that it names, with a RuntimeWarning. force_owner=False turns that warning off.
+        A record or a file that names another owner is refused. A call's own arguments, such as `owners`, may name
+        others. With force_owner=True, such an argument raises ValueError, and such a record or file is stored under the
+        collection's owner.
         """
         settings = {
             "embedder": embedder,
@@ -319,7 +319,8 @@ class _Client(Generic[H, C]):
             "quota": quota,
         }
         wanted = Settings(self._cluster, name, settings, may_create=create_collection)
-        return self._collection_type(self, Calls(self._cluster, wanted, owner, force_owner=force_owner))
+        calls = Calls(self._cluster, wanted, stated("owner", owner), force_owner=is_forced(force_owner))
+        return self._collection_type(self, calls)
 
 
 class Client(_Client[Connections, Collection]):

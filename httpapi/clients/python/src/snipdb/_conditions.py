@@ -1,6 +1,8 @@
 """Converts the conditions of a call (filter, owners and times) to request parameters.
 
-An empty list isn't dropped, which would select every document. It is sent, and the node refuses it.
+A condition is absent only if the caller has omitted it. None often comes from a lookup that has failed, and ignoring it
+would select other owners' documents, so it is refused. An empty list is sent, and the node refuses it. Only a read
+takes None for its filter and its times.
 
 The parameter `own` is the owner of the collection, which applies unless the call names others. If it is a
 ForcedOwner, naming others is an error.
@@ -13,15 +15,19 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, timedelta
-from typing import Any, TypeAlias
+from types import EllipsisType
+from typing import Any, TypeAlias, TypeVar
 
 from ._calls import quoted, to_json
-from ._data import ForcedOwner, Id, Owner, as_owner, owner_json
+from ._data import ForcedOwner, Id, Owner, as_ids, as_owner, owner_json
 from ._settings import given
 from ._values import json_value
 
 Where: TypeAlias = Mapping[str, Any]
 OwnerPair: TypeAlias = Sequence[Id]
+Omitted: TypeAlias = EllipsisType  # the default of a parameter that refuses None
+
+T = TypeVar("T")
 
 # Limits for one request that selects documents by id. The ids go into the URL, and proxies refuse a request line of
 # more than 8 KiB.
@@ -31,31 +37,51 @@ MAX_IDS_BYTES = 6000
 TIME_WITH_OFFSET = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")  # RFC 3339
 
 
-def allowed_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
+def stated(name: str, value: T | Omitted) -> T | None:
+    """Return an argument, or None if the caller has omitted it. Raise TypeError if the caller has passed None."""
+    if value is None:
+        raise TypeError(f"{name} can't be None. Give it a value, or leave it out if the call needs no such condition")
+    return None if isinstance(value, EllipsisType) else value
+
+
+def allowed_owner(owner: OwnerPair | Omitted, own: Owner | None) -> Owner | None:
     """Return the owner that a call names, if any. Raise ValueError if the collection forces another one."""
-    named = as_owner(owner)
+    named = as_owner(stated("owner", owner))
     if isinstance(own, ForcedOwner) and named not in (None, own):
         raise ValueError(f"the collection has force_owner=True for {own!r}, so a call can't name {named!r}")
     return named
 
 
-def chosen_owner(owner: OwnerPair | None, own: Owner | None) -> Owner | None:
-    """Return the owner that the call names, or else the collection's owner.
-
-    If the collection has no owner, a blank value such as "" raises an error, because ignoring it would apply the call
-    to all owners.
-    """
-    return own if own and not owner else allowed_owner(owner, own)
+def chosen_owner(owner: OwnerPair | Omitted, own: Owner | None) -> Owner | None:
+    """Return the owner that the call names, or else the collection's owner."""
+    return allowed_owner(owner, own) or own
 
 
-def named_owners(owners: Iterable[OwnerPair] | None, own: Owner | None) -> list[dict[str, str]] | None:
+def is_forced(force_owner: object) -> bool:
+    """Return whether the caller has asked for force_owner, which can't be turned off."""
+    if force_owner is not None and not force_owner:
+        raise ValueError(
+            f"force_owner can't be {force_owner!r}. To keep the owners that records and files name, use a collection "
+            "without an owner, or owner_field. Otherwise leave force_owner out"
+        )
+    return bool(force_owner)
+
+
+def named_ids(ids: Id | Iterable[Id] | Omitted) -> list[str] | None:
+    """Return the ids that a call names, or None if it has omitted them."""
+    named = stated("ids", ids)
+    return None if named is None else as_ids(named)
+
+
+def named_owners(owners: Iterable[OwnerPair] | Omitted, own: Owner | None) -> list[dict[str, str]] | None:
     """Return the list of owners that a read should send, or None if it should send no list.
 
     Without a list, the read covers the collection's owner, or all owners if the collection has none.
     """
-    if owners is None:
+    pairs = stated("owners", owners)
+    if pairs is None:
         return None
-    named = [owner_json(owner) for owner in owners]
+    named = [owner_json(owner) for owner in pairs]
     for owner in named:
         allowed_owner((owner["type"], owner["id"]), own)
     return None if own and not named else named
@@ -64,8 +90,8 @@ def named_owners(owners: Iterable[OwnerPair] | None, own: Owner | None) -> list[
 def read_query(
     own: Owner | None,
     where: Where | None,
-    owner: OwnerPair | None,
-    owners: Iterable[OwnerPair] | None,
+    owner: OwnerPair | Omitted,
+    owners: Iterable[OwnerPair] | Omitted,
     times: Mapping[str, Any],
 ) -> dict[str, Any]:
     """Return the query of a list or a count. A query with "owners" must be converted by owners_in_body."""
@@ -74,13 +100,13 @@ def read_query(
     query = owner_query(one) | given({"owners": named})
     if where is not None and (conditions := where_json(where)):
         query["filter"] = to_json(conditions)
-    return query | {name: time for name, time in times.items() if time}
+    return query | {**times}
 
 
 def owners_in_body(path: str, query: Mapping[str, Any]) -> tuple[str, dict[str, Any], dict[str, Any]]:
     """Convert a read with "owners" to its POST form, and return the new path, query and body.
 
-    Nodes accept a list of owners only in the body. Older nodes refuse it there, so it is never silently ignored.
+    Nodes accept a list of owners only in the body.
     """
     rest = dict(query)
     body = {"owners": rest.pop("owners")}
@@ -90,17 +116,17 @@ def owners_in_body(path: str, query: Mapping[str, Any]) -> tuple[str, dict[str, 
 
 
 def write_query(
-    own: Owner | None, where: Where | None, owner: OwnerPair | None, times: dict[str, Any]
+    own: Owner | None, where: Where | Omitted, owner: OwnerPair | Omitted, **times: datetime | Omitted
 ) -> dict[str, Any] | None:
     """Return the query of a write by filter, or None if there is no condition.
 
-    A read drops an empty filter or time. A write sends it for the node to validate, because it may come from an unset
-    variable, and dropping it would change too many documents.
+    A read drops the empty filter {}. A write sends it for the node to judge: it may come from an unset variable.
     """
-    owner = allowed_owner(owner, own)
-    if where is None and owner is None and not times:
-        return None
-    return owner_query(owner or own) | times | ({} if where is None else {"filter": to_json(where_json(where))})
+    named = allowed_owner(owner, own)
+    query = time_conditions(**{name: stated(name, time) for name, time in times.items()})
+    if (conditions := stated("where", where)) is not None:
+        query["filter"] = to_json(where_json(conditions))
+    return owner_query(named or own) | query if named or query else None
 
 
 def time_conditions(
@@ -114,7 +140,7 @@ def time_conditions(
         "updated_since": updated_since, "updated_before": updated_before,
     }  # fmt: skip
     for name, time in times.items():
-        if type(time) is date or isinstance(time, timedelta):
+        if type(time) is date or isinstance(time, timedelta) or not (time or time is None):
             raise TypeError(f"{name} is a datetime, such as datetime.now() - timedelta(days=90), not {time!r}")
     return {name: json_value(time, name, allow_missing=False) for name, time in given(times).items()}
 
@@ -150,7 +176,10 @@ def owner_query(owner: OwnerPair | None) -> dict[str, Any]:
 
 
 def where_json(where: Where) -> Any:
-    return json_value(where, "where", allow_missing=False)
+    conditions = json_value(where, "where", allow_missing=False)
+    if not isinstance(conditions, dict):
+        raise TypeError(f'where is a filter, such as {{"lang": "de"}}, not {where!r:.100}')
+    return conditions
 
 
 def id_portions(ids: list[str]) -> Iterator[list[str]]:

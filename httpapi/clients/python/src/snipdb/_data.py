@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import KW_ONLY, InitVar, dataclass, field, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, SupportsIndex, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
 from uuid import UUID
 
 from ._results import Result, as_json, attributes_as_json
@@ -42,10 +42,8 @@ class ForcedOwner(Owner):
         return repr(Owner(*self))
 
 
-class _PicklesTimes:
-    """Pickles original_times as an argument of __new__, so that older clients can load the pickle.
-
-    Older clients ignore the extra argument, but would fail on an unknown slot.
+class _LoadsTimes:
+    """Loads the pickles of older clients, which have original_times as an argument of __new__, or not at all.
 
     This is a base class, because a __new__ in Document would hide the constructor's signature.
     """
@@ -58,16 +56,9 @@ class _PicklesTimes:
         object.__setattr__(doc, "original_times", times if isinstance(times, dict) else None)
         return doc
 
-    def __reduce_ex__(self, protocol: SupportsIndex) -> str | tuple[Any, ...]:
-        reduced = super().__reduce_ex__(protocol)
-        match reduced:
-            case (create, (cls,), (of_subclass, {"original_times": times, **slots}), *rest):
-                return create, (cls, times), (of_subclass, slots), *rest
-        return reduced  # a subclass pickles in its own way
-
 
 @dataclass(slots=True)
-class Document(_PicklesTimes, Result):
+class Document(_LoadsTimes, Result):
     id: str
     texts: list[str] = field(default_factory=list)
     """Each is searched, and has a vector, on its own."""
@@ -149,13 +140,10 @@ class Hit(Result):
     highlights: list[str]
     """HTML, with the found words in <em>."""
     vector: list[float] | None = field(repr=False)
-    relevance: float | None = None
-    """From 0 to 1, with the same meaning in every search. `score` only orders the hits of one search.
-
-    None if the node is of a release without it.
-    """
+    relevance: float = 0.0
+    """From 0 to 1, with the same meaning in every search. `score` only orders the hits of one search."""
     created_at: _HitTime = None
-    """This and the next two timestamps belong to the hit's document. Nodes of older releases don't send them."""
+    """This and the next two timestamps belong to the hit's document."""
     updated_at: _HitTime = None
     expires_at: _HitTime = None
     _: KW_ONLY
@@ -418,7 +406,7 @@ def owner_json(owner: Any) -> dict[str, str]:
 
 
 def as_owner(owner: Any) -> Owner | None:
-    return None if owner is None or owner == () else Owner(**owner_json(owner))
+    return None if owner is None else Owner(**owner_json(owner))
 
 
 def owner_of(raw: Mapping[str, Any]) -> Owner | None:
@@ -457,18 +445,6 @@ def named_owner(doc: Document) -> Owner | None:
         return doc.owner
     as_read = not doc.owner.times or any(time is doc.created_at or time is doc.updated_at for time in doc.owner.times)
     return None if as_read else doc.owner
-
-
-def owner_is_in_doubt(doc: Document) -> bool:
-    """Report whether named_owner may be wrong to treat a Document's owner as unchanged since the read.
-
-    If the Document doesn't share all its datetime objects with the owner, the program may have taken the owner from
-    another Document.
-    """
-    if not isinstance(doc.owner, _ReadOwner) or named_owner(doc):
-        return False
-    pairs = zip(doc.owner.times, (doc.created_at, doc.updated_at), strict=False)
-    return not doc.owner.times or any(time is not None and time is not read for read, time in pairs)
 
 
 def parse_time(text: str | None) -> datetime | None:
@@ -516,7 +492,7 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         title_matched=raw.get("title_matched", False),
         highlights=raw.get("highlights", []),
         vector=from_base64(vector) if vector else None,
-        relevance=raw.get("relevance"),
+        relevance=raw.get("relevance", 0.0),
         page=raw.get("page"),
         slide=raw.get("slide"),
         before=neighbors_of(raw, "before"),

@@ -44,6 +44,11 @@ class Import(Request):
         """Report whether any line has been stored, which is true of each line that is neither refused nor pending."""
         return self.added > len(self.refused) + len(self.lines) + len(self.too_large)
 
+    def refuse(self, error: Error) -> None:
+        """Record a document that the client itself has refused."""
+        self.added += 1
+        self.refused.append(error)
+
     def add(self, id: str, line: bytes) -> None:
         self.added += 1
         if len(line) > MAX_LINE_BYTES:

@@ -182,8 +182,7 @@ class Nodes:
                 node.latency = FAILING
                 node.next_probe = now + MIN_PAUSE
             # If a request timed out although the last probe was fine, avoid the node for a while, whatever further
-            # probes say. Probes miss some faults: a proxy may answer them itself, and an older node doesn't report its
-            # lag.
+            # probes say. Probes miss some faults: a proxy may answer them itself.
             if wasted and node.probe_result < FAILING:
                 node.failing_until = now + _pause_after(wasted)
             if self._leader is node:
