@@ -164,7 +164,7 @@ try:
 except snipdb.Error as error:
     print(error, "stored", notes.count())`
 	cmd := pythonCommand(t, nil, pythonClient+"/src", python, "-c", program, startDefaultNginx(t))
-	wantText(t, mustRun(t, cmd), "client_max_body_size", "stored 801")
+	wantText(t, mustRun(t, cmd), "2 documents were refused", "client_max_body_size", "stored 800")
 }
 
 //test:clients

@@ -74,14 +74,7 @@ class Callback:
     argument: object
 
 
-@dataclass(slots=True)
-class Shielded:
-    """Run `steps` to completion even if the task is cancelled. They can't be interrupted, so they need a deadline."""
-
-    steps: Steps[None]
-
-
-Steps: TypeAlias = Generator[Send | Sleep | Callback | Shielded, Any, T]
+Steps: TypeAlias = Generator[Send | Sleep | Callback, Any, T]
 
 
 @dataclass(slots=True)

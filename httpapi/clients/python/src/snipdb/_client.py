@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import inspect
 import re
@@ -12,7 +11,7 @@ from pathlib import Path
 from time import sleep
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, overload
 
-from ._calls import Callback, Reply, Send, Shielded, Steps
+from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster
 from ._collection import Calls, Documents
 from ._conditions import Omitted, OwnerPair, is_forced, stated
@@ -354,8 +353,6 @@ class Client(_Client[Connections, Collection]):
                     result = self._send(step)
                 elif isinstance(step, Callback):
                     result = step.function(step.argument)
-                elif isinstance(step, Shielded):
-                    self._run(step.steps)
                 else:
                     sleep(step.seconds)
             except StopIteration as end:  # noqa: PERF203
@@ -363,7 +360,7 @@ class Client(_Client[Connections, Collection]):
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
                     raise
-                # Throw the step's exception into the call's generator, which may have something to undo.
+                # Throw the step's exception into the call's generator, which may have something to release.
                 resume = steps.throw
                 result = error
 
@@ -403,8 +400,6 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
                     result = step.function(step.argument)
                     if inspect.isawaitable(result):
                         result = await result
-                elif isinstance(step, Shielded):
-                    await _to_the_end(self._run(step.steps))
                 else:
                     await async_sleep(step.seconds)
             except StopIteration as end:  # noqa: PERF203
@@ -412,26 +407,9 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
                     raise
-                # Throw the step's exception into the call's generator, which may have something to undo.
+                # Throw the step's exception into the call's generator, which may have something to release.
                 resume = steps.throw
                 result = error
 
     async def _send(self, send: Send) -> Reply:
         return await self._http.attempt(send)
-
-
-async def _to_the_end(work: Coroutine[Any, Any, None]) -> None:
-    """Run `work` to completion, and only then raise a cancellation that has arrived meanwhile.
-
-    asyncio.shield isn't enough: it raises at once, so the caller could close the client while the work still needs it.
-    """
-    task = asyncio.create_task(work)
-    cancellation = None
-    while not task.done():
-        try:
-            await asyncio.wait([task])
-        except asyncio.CancelledError as error:  # noqa: PERF203
-            cancellation = error
-    if cancellation:
-        raise cancellation
-    task.result()

@@ -15,8 +15,7 @@ from ._errors import Error, after_changes, error_of
 MAX_BYTES = 1 << 20
 MAX_LINES = 1000
 
-# A line above MAX_LINE_BYTES is sent as a put of its own, which has more time and can fall back to parts. So is one
-# that is refused as too large.
+# A line above MAX_LINE_BYTES is sent as a put of its own, which has more time.
 MAX_LINE_BYTES = 2 << 20
 
 
@@ -32,17 +31,17 @@ class Import(Request):
         self.proxy_limit = math.inf
         """The maximum size of a request in bytes. It is infinite until a proxy refuses a request as too large."""
         self.refused: list[Error] = []
-        self.too_large: list[tuple[str, bytes]] = []
+        self.large: list[tuple[str, bytes]] = []
         """The lines that need a put of their own."""
 
     def full(self, line: bytes) -> bool:
-        if self.too_large:  # it is put after the lines, so a later line with its id would be overwritten
+        if self.large:  # it is put after the lines, so a later line with its id would be overwritten
             return True
         return bool(self.lines) and (len(self.lines) == MAX_LINES or self.size + len(line) > MAX_BYTES)
 
     def has_stored(self) -> bool:
         """Report whether any line has been stored, which is true of each line that is neither refused nor pending."""
-        return self.added > len(self.refused) + len(self.lines) + len(self.too_large)
+        return self.added > len(self.refused) + len(self.lines) + len(self.large)
 
     def refuse(self, error: Error) -> None:
         """Record a document that the client itself has refused."""
@@ -52,19 +51,13 @@ class Import(Request):
     def add(self, id: str, line: bytes) -> None:
         self.added += 1
         if len(line) > MAX_LINE_BYTES:
-            self.too_large.append((id, line))
+            self.large.append((id, line))
             return
         self.lines.append((id, line))
         self.size += len(line) + 1
 
-    def send(
-        self, call: Callable[[Request], Steps[Reply]], divide: Callable[[str, bytes], Steps[Error | None]]
-    ) -> Steps[None]:
-        """Send the lines.
-
-        If a single line is too large for a proxy, `divide` is called to write that document in parts. `divide` returns
-        the error if the document is refused, and otherwise None.
-        """
+    def send(self, call: Callable[[Request], Steps[Reply]]) -> Steps[None]:
+        """Send the lines, in smaller requests if a proxy refuses them as too large."""
         while self.lines:
             sizes = accumulate(len(line) + 1 for _, line in self.lines)
             count = max(sum(size <= self.proxy_limit for size in sizes), 1)
@@ -80,22 +73,8 @@ class Import(Request):
                     # A streaming proxy may have forwarded the first lines before it refused the request.
                     self.in_doubt = True
                 else:
-                    yield from self._send_in_parts(divide, error)
+                    self.refused.append(refusal_of(self.lines.pop(0)[0], error))
         self.size = 0
-
-    def _send_in_parts(self, divide: Callable[[str, bytes], Steps[Error | None]], too_large: Error) -> Steps[None]:
-        """Remove the first line from the queue, and write its document in parts.
-
-        This can't wait until the end, because a later line may have the same id and must be written last.
-        """
-        id, line = self.lines.pop(0)
-        # A document is only split between snippets, so it needs at least two to be written in parts.
-        if len(json.loads(line).get("snippets") or ()) < 2:
-            self.refused.append(_refusal({"status": 413, "code": "body_too_large", "detail": too_large.detail}, id))
-        elif refusal := (yield from divide(id, line)):
-            if refusal.status == 413:
-                refusal.code = refusal.code or "body_too_large"
-            self.refused.append(refusal)
 
     def received(self, reply: Reply) -> Reply:
         """Take the results, in the order of the lines. It is a success if there is at least one."""
@@ -113,8 +92,6 @@ class Import(Request):
                 revision = max(revision, result["revision"])  # the nodes write the lines concurrently
                 reembedded += result.get("reembedded", 0)
                 other_model += result.get("other_model", 0)
-            elif result["status"] == 413:
-                self.too_large.append(self.lines[done])
             else:
                 self.refused.append(_refusal(result, self.lines[done][0]))
             done += 1
@@ -130,6 +107,14 @@ class Import(Request):
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))
         return Reply(error=reply.error or EOFError("the response has no results"))
+
+
+def refusal_of(id: str, error: Error) -> Error:
+    """Return the error of a request that had only this document, as PutManyError lists it."""
+    error.id = id
+    if error.status == 413:
+        error.code = error.code or "body_too_large"  # a proxy sends no code
+    return error
 
 
 def _refusal(result: dict[str, Any], id: str) -> Error:
