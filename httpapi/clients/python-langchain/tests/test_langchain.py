@@ -232,3 +232,12 @@ def test_unrelated_query_passes_no_threshold(db: snipdb.Client, name: str) -> No
     retriever = store.as_retriever(search_type="similarity_score_threshold", search_kwargs={"score_threshold": 0.8})
     assert (len(retriever.invoke("red apples")), retriever.invoke("giraffe")) == (1, [])
     assert store.similarity_search("giraffe", score_threshold=0.8) == []
+
+
+def test_a_question_has_no_operators(db: snipdb.Client, name: str) -> None:
+    store = SnipdbVectorStore(db.collection(name, embedder="local"))
+    store.add_texts(["Trains to Lisbon"])
+    for search_type in ("similarity", "mmr"):
+        assert len(store.search("trains -Lisbon +urgent", search_type)) == 1
+    assert len(store.similarity_search_with_relevance_scores("trains -Lisbon")) == 1
+    assert store.similarity_search("trains -Lisbon", syntax="operators", mode="text") == []

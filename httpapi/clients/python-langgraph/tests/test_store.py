@@ -220,3 +220,8 @@ def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
     assert all(one.expires_at and one.expires_at > soon for one in docs.get([doc.id]))
     everybody.delete(("drinks",), "k")
     assert everybody.get(("drinks",), "k") is None
+
+
+def test_a_question_has_no_operators(store: SnipdbStore) -> None:
+    store.put(("trips",), "k", {"text": "Trains to Lisbon"})
+    assert keys(store.search(("trips",), query="trains -Lisbon +urgent")) == ["k"]

@@ -190,3 +190,8 @@ def test_a_deletion_ignores_no_condition(store: SnipdbVectorStore) -> None:
     with pytest.warns(RuntimeWarning, match="reason"):
         store.delete_nodes(["pear"], reason="eaten")
     assert [node.node_id for node in store.get_nodes()] == ["apple", "lemon"]
+
+
+def test_a_question_has_no_operators(store: SnipdbVectorStore) -> None:
+    found = store.query(VectorStoreQuery(query_str="-apple +urgent", mode=VectorStoreQueryMode.TEXT_SEARCH))
+    assert found.ids == ["apple"]
