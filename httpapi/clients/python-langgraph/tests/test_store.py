@@ -225,3 +225,40 @@ def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
 def test_a_question_has_no_operators(store: SnipdbStore) -> None:
     store.put(("trips",), "k", {"text": "Trains to Lisbon"})
     assert keys(store.search(("trips",), query="trains -Lisbon +urgent")) == ["k"]
+
+
+@pytest.mark.parametrize("query", [None, "note"])
+def test_filters_are_combined(store: SnipdbStore, query: str | None) -> None:
+    for key, kind, year in (("a", "food", 2024), ("b", "travel", 2026), ("c", "work", 2026)):
+        store.put(("ana",), key, {"text": "note", "kind": kind, "year": year, "about": {"lang": key}})
+    store.put(("ben",), "d", {"text": "note", "kind": "food"})
+    filters: list[tuple[dict[str, Any], str]] = [
+        ({"$or": [{"kind": "food"}, {"kind": "travel"}]}, "ab"),
+        ({"$and": [{"kind": "travel"}, {"year": {"$gte": 2025}}]}, "b"),
+        ({"$not": {"kind": "work"}}, "ab"),
+        ({"year": 2026, "$not": {"$or": [{"about": {"lang": "b"}}, {"kind": "food"}]}}, "c"),
+        ({"$or": [{"kind": "food"}, {"kind": "work"}], "about": {"$or": [{"lang": "b"}, {"lang": "c"}]}}, "c"),
+        ({"about": {"$exists": True, "lang": "a"}}, "a"),
+        ({"year": {"$not": {"$gt": 2025}}}, "a"),
+    ]
+    for wanted, found in filters:
+        assert sorted(keys(store.search(("ana",), query=query, filter=wanted))) == [*found], wanted
+
+
+@pytest.mark.parametrize(
+    "wanted",
+    [
+        {"$nor": [{"kind": "food"}]},
+        {"$eq": 1},
+        {"$or": []},
+        {"$or": {"kind": "food"}},
+        {"$and": ["food"]},
+        {"$not": {}},
+        {"about": {}},
+        {"kind": {"$near": "food"}},
+    ],
+    ids=str,
+)
+def test_a_filter_without_a_translation_is_refused(store: SnipdbStore, wanted: dict[str, Any]) -> None:
+    with pytest.raises((ValueError, snipdb.Error), match=r"\$|filter"):
+        store.search((), filter=wanted)

@@ -206,7 +206,8 @@ class SnipdbStore(BaseStore):
     def _search(self, op: SearchOp, vector: list[float] | None) -> list[SearchItem]:
         if op.limit == 0:
             return []
-        where = _conditions("value", snipdb.json_value(op.filter or {}, "filter", allow_missing=False))
+        wanted = snipdb.json_value(op.filter, "filter", allow_missing=False)
+        where = {} if wanted in (None, {}) else _conditions("value", wanted)
         if op.namespace_prefix:
             where["namespaces"] = ".".join(op.namespace_prefix)
         if not op.query:
@@ -268,13 +269,29 @@ def _short(value: dict[str, Any]) -> dict[str, Any]:
     return {name: field for name, field in value.items() if len(json.dumps(field)) <= LONG / max(len(value), 50)}
 
 
-def _conditions(field: str, wanted: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a filter of snipdb. It has the operators of LangGraph's, and names nested fields with dots."""
-    where: dict[str, Any] = {}
-    for name, value in wanted.items():
-        nested = isinstance(value, Mapping) and not any(key.startswith("$") for key in value)
-        where |= _conditions(f"{field}.{name}", value) if nested else {f"{field}.{name}": value}
-    return where
+def _conditions(field: str, wanted: object) -> dict[str, Any]:
+    """Translate a filter on a field. snipdb has LangGraph's operators, and names nested fields with dots."""
+    if not isinstance(wanted, dict) or not wanted:
+        raise ValueError(f"the filter on {field} needs a dict with at least one condition, not {wanted!r:.100}")
+    parts: list[dict[str, Any]] = []
+    comparisons = {}
+    for name, operand in wanted.items():
+        if name in ("$and", "$or"):
+            if not isinstance(operand, list) or not operand:
+                raise ValueError(f"{name} needs a list with at least one filter, not {operand!r:.100}")
+            parts.append({name: [_conditions(field, one) for one in operand]})
+        elif name == "$not":
+            parts.append({name: _conditions(field, operand)})
+        elif name.startswith("$"):
+            if field == "value":
+                raise ValueError(f"a filter has the names of fields, $and, $or and $not, but not {name}")
+            comparisons[name] = operand  # the nodes refuse an unknown operator
+        else:
+            path = f"{field}.{name}"
+            parts.append(_conditions(path, operand) if isinstance(operand, dict) else {path: operand})
+    if comparisons:
+        parts.append({field: comparisons})
+    return parts[0] if len(parts) == 1 else {"$and": parts}
 
 
 def _matches(namespace: tuple[str, ...], condition: MatchCondition) -> bool:
