@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
+import json
 import pickle
 from typing import Any
 from uuid import uuid4
 
+import httpx
 import pytest
 
 import snipdb
+from snipdb._http import Connections
 
 
 def test_a_fact_changes(db: Any) -> None:
     name = f"facts-{uuid4()}"
     memory, other = (db.collection(name, owner=("user", id), ids="per_owner", embedder="local") for id in "ab")
     assert memory.recall() == []
-    old = memory.remember("Priya lives in Leeds.", tags="home", metadata={"n": 1}, days=7)
+    old = memory.remember("Priya lives in Leeds.", tags="home", metadata={"n": 1})
     other.remember("Priya lives in Leeds.")
     assert [fact.id for fact in memory.remember("Priya lives in Leeds no more.").similar] == [old.id]
     new = memory.remember("Priya lives in Leeds no more.", replaces=old.id)
-    assert (new.replaced, new.inherited, new.expires_at) == ([old.id], {"n": 1, "tags": ["home"]}, old.expires_at)
+    assert (new.replaced, new.inherited) == ([old.id], {"n": 1, "tags": ["home"]})
     with pytest.raises(snipdb.Error, match="revision_mismatch"):
         memory.remember("She moved to York.", replaces=[old.id])
     last = memory.remember("She moved to Bristol.", replaces=[new.id])
@@ -40,8 +43,23 @@ def test_a_fact_changes(db: Any) -> None:
 def test_a_permanent_fact_returns(db: Any) -> None:
     memory = db.collection(f"facts-{uuid4()}", owner=("user", "ben"), ids="per_owner", embedder="local")
     home = memory.remember("Ben lives in Lyon.")
-    trip = memory.remember("Ben is in Rome.", days=7, replaces=home.id, keep_permanent=True)
+    trip = memory.remember("Ben is in Rome.", days=7, replaces=home.id)
     assert (home.returning, trip.returning, trip.to_dict()["returning"]) == ([], [home.id], [home.id])
     assert pickle.loads(pickle.dumps(trip)).returning == [home.id]  # noqa: S301  # the test has made the pickle
     memory.delete(trip.id)
     assert [fact.id for fact in memory.recall()] == [home.id]
+
+
+def test_keep_permanent_is_sent_with_every_replacement() -> None:
+    """The last release's nodes need it."""
+    sent = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        sent.append(json.loads(request.content).get("keep_permanent"))
+        return httpx.Response(200, json={"id": "new", "status": "created"})
+
+    db = snipdb.Client("http://n1:8001")
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    for replaces in (None, (), "old"):
+        db.collection("facts").remember("text", replaces=replaces)
+    assert sent == [None, None, True]

@@ -42,6 +42,7 @@ RELEASED = {
     "Owner": "type id",
     "Page": "documents next_cursor",
     "Remembered": "id status owner expires_at replaced inherited lost similar notes",
+    "ReturningFact": "id text",
     "Usage": "owner documents bytes",
 }
 

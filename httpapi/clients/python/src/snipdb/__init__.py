@@ -22,7 +22,7 @@ from ._data import (
     Usage,
 )
 from ._errors import Error, PutManyError, QuotaError
-from ._facts import Fact, Facts, Forgotten, Remembered
+from ._facts import Fact, Facts, Forgotten, Remembered, ReturningFact
 from ._local import local
 from ._values import json_value
 
@@ -53,6 +53,7 @@ __all__ = [
     "Quota",
     "QuotaError",
     "Remembered",
+    "ReturningFact",
     "Usage",
     "__version__",
     "json_value",
