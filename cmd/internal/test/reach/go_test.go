@@ -117,6 +117,9 @@ func setField(in reflect.Value, name string, args arguments) bool {
 		field.Set(reflect.ValueOf(owner))
 		return isDecoded
 	}
+	if args[name] == absent && field.Kind() == reflect.Pointer && field.Type().Elem().Kind() == reflect.Slice {
+		field.Set(reflect.New(field.Type().Elem())) // a nil slice that was passed through Only
+	}
 	return args[name] == absent || json.Unmarshal([]byte(toJSON(args.value(name))), field.Addr().Interface()) == nil
 }
 
@@ -152,6 +155,10 @@ func (c goClient) DeleteOwner(ctx context.Context, coll string, a ownerArgument,
 
 func (c goClient) UpdateOwnedDocument(ctx context.Context, coll string, a ownerArgument) (any, error) {
 	rename := func(*wire.Document) (wire.DocumentPatch, error) { return wire.DocumentPatch{Title: new("new")}, nil }
+	if a.Owner == nil { // the argument can't be left out, so that takes another method
+		result, _, err := c.Client.UpdateDocument(ctx, coll, target, rename)
+		return result, err
+	}
 	result, _, err := c.Client.UpdateOwnedDocument(ctx, coll, a.Owner, target, rename)
 	return result, err
 }

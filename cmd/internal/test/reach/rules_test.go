@@ -159,6 +159,12 @@ func (f frontEnd) expect(row call, c condition) expectation {
 		want.mayRefuse = true
 		want.mustRefuse = true
 	}
+	if f.name == "go" && hasNullSelection(args) { // a nil owner is refused, and a nil list matches nothing
+		want.mayRefuse = true
+		if !args.has("as") {
+			want.documents = nil
+		}
+	}
 	return want
 }
 
@@ -169,7 +175,11 @@ func mustRefuseNull(row call, args arguments) bool {
 		return len(args.given()) < len(args)
 	}
 	isRecord := row.name == "put" || row.name == "put_many"
-	return !isRecord && (args["owner"] == absent || args["owners"] == absent || args["ids"] == absent)
+	return !isRecord && hasNullSelection(args)
+}
+
+func hasNullSelection(args arguments) bool {
+	return args["owner"] == absent || args["owners"] == absent || args["ids"] == absent
 }
 
 // check compares the outcome of a call, and the documents that it has changed, with the expectation.

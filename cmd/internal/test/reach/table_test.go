@@ -122,8 +122,8 @@ var uploadConditions = []condition{
 	{"file=:ben2 as=ana owner=null", "ana:ben2", 0},
 	{"file=ben:ben2 owner=ana", none, mayRefuse},
 	{"file=ben:ben2 owner=ana force_owner=true", "ana:ben2", warns},
-	{"file=ben:ben2 as=ana", "ana:ben2", warns},
-	{"file=ben:ben2 as=ana force_owner=null", "ana:ben2", warns},
+	{"file=ben:ben2 as=ana", none, mayRefuse},
+	{"file=ben:ben2 as=ana force_owner=null", none, mayRefuse},
 	{"file=ben:ben2 as=ana force_owner=false", none, mayRefuse},
 	{"file=ben:ben2 as=ana owner_field=author", "ben2", 0},
 	{"file=ben:ben2 owner=ana owner_field=author", "ben2", 0},
@@ -133,7 +133,7 @@ var uploadConditions = []condition{
 	{"file=ben:same,team:same owner=ana force_owner=true", none, mayRefuse},
 
 	// A sync deletes nothing of other owners.
-	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", "ana:ben2", warns},
+	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", none, mayRefuse},
 	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true owner=ana force_owner=true", "ana:ben2", warns},
 
 	// A collection object that forces its owner does so in every upload.
@@ -372,16 +372,6 @@ var exceptions = []exception{
 	// it.
 	{"http", "listDocumentsByPost deleteDocumentsByPost", []condition{
 		{"ids=null where=red", red, mayRefuse},
-	}},
-
-	// The Go client can't tell force_owner=false from an absent value. To let the file's records keep their own owners,
-	// a caller sets File.Owner and omits OwnedBy.
-	{"go", "ImportFile", []condition{{"file=ben:ben2 as=ana force_owner=false", "ana:ben2", warns}}},
-	// A collection object's owner refuses a file that names another, as a call's owner does.
-	{"python asyncio typescript", "put_file put_folder", []condition{
-		{"file=ben:ben2 as=ana", none, mayRefuse},
-		{"file=ben:ben2 as=ana force_owner=null", none, mayRefuse},
-		{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", none, mayRefuse},
 	}},
 
 	// LlamaIndex passes node_ids=[] to mean all nodes.
