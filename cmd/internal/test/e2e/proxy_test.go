@@ -175,10 +175,11 @@ const notes = new Snipdb({ endpoints: process.argv[1] }).collection("notes");
 const documents = Array.from({ length: 800 }, (_, i) => ({ id: "n" + i, content: "текст ".repeat(300) }));
 const big = { id: "big", content: Array(4).fill("text ".repeat(120000)) };
 const medium = { id: "medium", content: big.content.slice(2) };
-const indivisible = { id: "one", content: '"'.repeat(600000) };
-const error = await notes.putMany([big, medium, indivisible, ...documents]).catch((error) => error);
+const escaped = { id: "one", content: '"'.repeat(600000) };
+const error = await notes.putMany([big, medium, escaped, ...documents]).catch((error) => error);
 const count = await notes.count();
-if (count !== 802 || !error.message.includes("client_max_body_size")) throw new Error(count + " stored: " + error);`
+const refused = error.errors.filter(({ message }) => message.includes("client_max_body_size"));
+if (count !== 800 || refused.length !== 3) throw new Error(count + " stored: " + error);`
 	client := apitest.InPlace(t, typescriptClient, "the TypeScript client behind nginx")
 	client.Run(t, "node", "--input-type=module", "-e", program, startDefaultNginx(t))
 }

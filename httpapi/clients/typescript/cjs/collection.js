@@ -1,7 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
-const append_js_1 = require("./append.js");
 const batch_js_1 = require("./batch.js");
 const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
@@ -10,7 +9,6 @@ const facts_js_1 = require("./facts.js");
 const feed_js_1 = require("./feed.js");
 const import_js_1 = require("./import.js");
 const options_js_1 = require("./options.js");
-const parts_js_1 = require("./parts.js");
 const scope_js_1 = require("./scope.js");
 const transport_js_1 = require("./transport.js");
 const update_queue_js_1 = require("./update-queue.js");
@@ -18,6 +16,7 @@ const uploads_js_1 = require("./uploads.js");
 const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
 const waiting_js_1 = require("./waiting.js");
+const writes_js_1 = require("./writes.js");
 const defaultPage = 100;
 const mostOfPage = 1000;
 const maxPause = 100;
@@ -84,7 +83,7 @@ class Collection {
     }
     async #put(doc, { new: absent, ...options } = {}) {
         const input = (0, documents_js_1.inputOf)(doc, this.#scope);
-        const stored = await (0, parts_js_1.putInput)(this.#scope, input, { absent, ...options });
+        const stored = await (0, writes_js_1.putInput)(this.#scope, input, { absent, ...options });
         if ((0, documents_js_1.omitsVectors)(doc))
             await (0, import_js_1.warnOfLostVectors)(this.#scope, [stored], options);
         return stored;
@@ -93,7 +92,7 @@ class Collection {
         const given = this.#accepted(options?.create ? "append with create" : "append", options);
         const { vector, vectors, model, split, create, metadata, ...call } = given;
         const input = (0, documents_js_1.inputOf)({ id: (0, values_js_1.idOf)(id), content, vector, vectors, model, split, metadata }, this.#scope);
-        return await (create ? append_js_1.appendOrCreate : append_js_1.append)(this.#scope, input, call);
+        return await (create ? writes_js_1.appendOrCreate : writes_js_1.append)(this.#scope, input, call);
     }
     async putMany(docs, options) {
         return await (0, import_js_1.putMany)(this.#scope, docs, this.#accepted("putMany", options));
@@ -283,8 +282,7 @@ class Collection {
                     return await this.#change(doc, changes, options);
                 }
                 catch (error) {
-                    const notApplied = error instanceof errors_js_1.SnipdbError && error.outcome === "not_applied";
-                    if (!(0, errors_js_1.hasCode)(error, "revision_mismatch") || !notApplied || performance.now() > end)
+                    if (!(0, errors_js_1.hasCode)(error, "revision_mismatch") || performance.now() > end)
                         throw error;
                 }
                 ticket.enqueue();

@@ -2,8 +2,6 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.isObject = exports.filterOf = exports.isSameOwner = exports.omitsVectors = exports.maxWriteBytes = void 0;
 exports.inputOf = inputOf;
-exports.partsOf = partsOf;
-exports.quotaBytes = quotaBytes;
 exports.ownerOfRecord = ownerOfRecord;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
@@ -15,7 +13,6 @@ const ids_js_1 = require("./ids.js");
 const values_js_1 = require("./values.js");
 const vectors_js_1 = require("./vectors.js");
 exports.maxWriteBytes = 1_900_000;
-const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 const results = ["collection", "revision", "updated_at", "snippet_count", "embedded"];
 const clientFields = ["snipdbOwner", "snipdbTimes"];
@@ -54,26 +51,6 @@ function inputOf({ id: givenID, content, vector, vectors, model, snippets: read 
 function timesOfCopy({ snipdbTimes }, fields) {
     const { created_at: createdAt = "", ...times } = snipdbTimes ?? {};
     return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
-}
-function partsOf(snippets) {
-    const starts = [0];
-    let size = 0;
-    for (const [i, snippet] of snippets.entries()) {
-        const length = encoder.encode(JSON.stringify(snippet)).length;
-        if (size > 0 && size + length > maxPartBytes) {
-            starts.push(i);
-            size = 0;
-        }
-        size += length;
-    }
-    return starts.map((start, i) => snippets.slice(start, starts[i + 1]));
-}
-function quotaBytes(snippets) {
-    let bytes = 0;
-    for (const { content, vector_base64: vector = "", embedded_by: by } of snippets) {
-        bytes += encoder.encode(content).length + (by === "embedder" ? 0 : Math.floor((3 * vector.length) / 4));
-    }
-    return bytes;
 }
 const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
 exports.omitsVectors = omitsVectors;

@@ -4,10 +4,10 @@ exports.putMany = putMany;
 exports.warnOfLostVectors = warnOfLostVectors;
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
-const parts_js_1 = require("./parts.js");
 const scope_js_1 = require("./scope.js");
 const transport_js_1 = require("./transport.js");
 const waiting_js_1 = require("./waiting.js");
+const writes_js_1 = require("./writes.js");
 const maxImportLines = 1000;
 const maxImportChars = 1_000_000;
 async function putMany(scope, docs, options) {
@@ -31,9 +31,7 @@ async function putMany(scope, docs, options) {
             const results = await importWithin(scope, proxy, waiting, call).catch(fail);
             for (const [i, result] of results.entries()) {
                 const { code, detail, status } = result;
-                if (result instanceof errors_js_1.SnipdbError)
-                    errors.push(result);
-                else if (code)
+                if (code)
                     errors.push((0, errors_js_1.errorOf)(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
                 else
                     changed = true;
@@ -63,13 +61,13 @@ async function putMany(scope, docs, options) {
             if (waiting.length > 0)
                 await flush();
             try {
-                await (0, parts_js_1.putInput)(scope, input, { wait, ...call });
+                await (0, writes_js_1.putInput)(scope, input, { wait, ...call });
                 changed = true;
             }
             catch (error) {
                 if (!refusesDocument(error))
                     return fail(error);
-                errors.push((0, errors_js_1.amended)(error, { id }));
+                errors.push((0, errors_js_1.amended)(error, { id, code: error.code || "body_too_large" }));
             }
             continue;
         }
@@ -78,7 +76,7 @@ async function putMany(scope, docs, options) {
         const line = JSON.stringify({ id, ...fields });
         if (waiting.length === maxImportLines || size + line.length > maxImportChars)
             await flush();
-        waiting.push({ id, owner: fields.owner, line, input });
+        waiting.push({ id, owner: fields.owner, line });
         size += line.length + 1;
     }
     await flush();
@@ -102,23 +100,10 @@ async function importWithin(scope, proxy, docs, options) {
     catch (error) {
         if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || error.code)
             throw error;
-        if (some[0] && some.length === 1)
-            return [await putLine(scope, some[0], error, options)];
+        if (some.length === 1)
+            return [{ status: 413, code: "body_too_large", detail: error.detail }];
         proxy.maxChars = size / 2;
         return [];
-    }
-}
-async function putLine(scope, { input }, tooLarge, options) {
-    if (input.fields.snippets.length < 2)
-        return { status: 413, code: "body_too_large", detail: tooLarge.detail };
-    try {
-        await (0, parts_js_1.putInput)(scope, input, options);
-        return {};
-    }
-    catch (error) {
-        if (!refusesDocument(error))
-            throw error;
-        return (0, errors_js_1.amended)(error, { id: input.id, code: error.code || "body_too_large" });
     }
 }
 async function importLines(scope, docs, options) {

@@ -30,9 +30,8 @@ class Scope {
         return new Scope({ ...this, deadline });
     }
     async store(request) {
-        const { method, body } = request;
         const write = { ...request, write: true };
-        const isPut = method === "PUT" && typeof body === "object";
+        const isPut = request.method === "PUT";
         const reply = await (isPut ? this.create(write) : this.byID(write));
         warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
         return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };

@@ -3,7 +3,6 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.infoOf = exports.Settings = void 0;
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
-const ids_js_1 = require("./ids.js");
 const maxOpenAttempts = 5;
 class Settings {
     #transport;
@@ -48,8 +47,6 @@ class Settings {
             this.#prepared = undefined;
         try {
             await this.prepare([]).catch(errors_js_1.failBeforeWrite);
-            if (request.shared)
-                request.shared.key = (0, ids_js_1.newID)();
             return await send();
         }
         catch (error) {

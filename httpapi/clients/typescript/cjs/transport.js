@@ -59,7 +59,7 @@ class Transport {
         this.#warned.add(warning);
     }
     async call(request) {
-        const { write = false, signal, shared } = request;
+        const { write = false, signal } = request;
         let deadline = performance.now() + (request.timeout ?? this.#options.timeout);
         const left = () => deadline - performance.now();
         const trySilentAt = performance.now() + left() / attemptShare;
@@ -69,7 +69,7 @@ class Transport {
         const tried = new Set();
         const untrusted = new Set();
         let [hops, delays, spent, attempts, leaves] = [0, 0, 0, 0, 0];
-        let mayBeApplied = shared?.mayBeApplied ?? false;
+        let mayBeApplied = false;
         let lostOne = false;
         let said;
         let stored;
@@ -112,8 +112,6 @@ class Transport {
             const sent = !reply.lost || !wasRefused(reply.lost);
             const inDoubt = write && sent && !reply.refusal && problem?.outcome !== "not_applied";
             mayBeApplied ||= inDoubt;
-            if (shared)
-                shared.mayBeApplied = mayBeApplied;
             tried.add(node);
             const refused = retry === "node" && code !== "";
             const firstLoss = !lostOne && !reply.late && (Boolean(reply.lost) || code === "outcome_unknown");
@@ -173,7 +171,7 @@ class Transport {
         if (absent)
             headers["If-None-Match"] = "*";
         if (write)
-            headers["Idempotency-Key"] = request.shared?.key ?? (0, ids_js_1.newID)();
+            headers["Idempotency-Key"] = (0, ids_js_1.newID)();
         if (wait)
             query.set("wait", "embedded");
         if (consistency)
@@ -186,7 +184,7 @@ class Transport {
         return { method, path, query, headers, body };
     }
     async #attempt(node, request, init, left, mayLeave, maxWait = 0) {
-        const { wait, slow, asText, signal, timeout = this.#options.timeout } = request;
+        const { wait, slow, signal, timeout = this.#options.timeout } = request;
         const time = Math.min(wait || slow ? left : Math.min(left, timeout / attemptShare), maxTimeout);
         init.query.set("timeout", `${Math.max(Math.floor(maxWait + time - Math.min(time / 10, 250)), 1)}ms`);
         if (maxWait)
@@ -215,9 +213,6 @@ class Transport {
                 signal: abort.signal,
                 redirect: "manual",
             });
-            const { status, headers } = response;
-            if (asText && response.ok)
-                return { status, headers, body: await response.text(), index: 0 };
             return await read(response, progressed);
         }
         catch (error) {

@@ -8,9 +8,6 @@ import { decodeVector, encodeVector, revivedVector } from "./vectors.js";
 
 // Every cluster takes a write of up to 2 MiB as stored. This leaves room for usual metadata.
 export const maxWriteBytes = 1_900_000;
-// The size limit for the snippets in one part of an oversized document, in bytes of JSON. It is half of nginx's default
-// limit of 1 MiB, to leave room for the title and the metadata in the first part.
-const maxPartBytes = 512 << 10;
 const encoder = new TextEncoder();
 
 // The read-only fields of a document.
@@ -69,38 +66,6 @@ export function inputOf({ id: givenID, content, vector, vectors, model, snippets
 function timesOfCopy({ snipdbTimes }, fields) {
   const { created_at: createdAt = "", ...times } = snipdbTimes ?? {};
   return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
-}
-
-/**
- * Splits the snippets of a write that was refused as too large.
- *
- * @param {object[]} snippets
- */
-export function partsOf(snippets) {
-  const starts = [0];
-  let size = 0;
-  for (const [i, snippet] of snippets.entries()) {
-    const length = encoder.encode(JSON.stringify(snippet)).length;
-    if (size > 0 && size + length > maxPartBytes) {
-      starts.push(i);
-      size = 0;
-    }
-    size += length;
-  }
-  return starts.map((start, i) => snippets.slice(start, starts[i + 1]));
-}
-
-/**
- * Estimates how many bytes of a quota the snippets use. Vectors that an embedder has made don't count.
- *
- * @param {{ content?: string, vector_base64?: string, embedded_by?: string }[]} snippets
- */
-export function quotaBytes(snippets) {
-  let bytes = 0;
-  for (const { content, vector_base64: vector = "", embedded_by: by } of snippets) {
-    bytes += encoder.encode(content).length + (by === "embedder" ? 0 : Math.floor((3 * vector.length) / 4));
-  }
-  return bytes;
 }
 
 /**

@@ -1,15 +1,15 @@
 // putMany, which sends documents as the lines of imports.
 import { inputOf, maxWriteBytes, omitsVectors } from "./documents.js";
 import { PutManyError, SnipdbError, afterChanges, amended, errorOf, failBeforeWrite } from "./errors.js";
-import { putInput } from "./parts.js";
 import { inURLs, warnOfVectors } from "./scope.js";
 import { retryOf } from "./transport.js";
 import { VectorWait } from "./waiting.js";
+import { putInput } from "./writes.js";
 
 /**
  * @import { CallOptions, DocumentInput, Owner, PutOptions } from "./index.js"
  * @import { Scope } from "./scope.js"
- * @typedef {{ line: string, input: ReturnType<typeof inputOf> }} Line a document of an import
+ * @typedef {{ id: string, owner: Owner | undefined, line: string }} Line a document of an import
  */
 
 // Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
@@ -28,7 +28,7 @@ export async function putMany(scope, docs, options) {
   const ids = [];
   /** @type {SnipdbError[]} */
   const errors = [];
-  /** @type {(Line & { id: string, owner: Owner | undefined })[]} */
+  /** @type {Line[]} */
   let waiting = [];
   const hadVectors = [];
   let size = 0;
@@ -47,8 +47,7 @@ export async function putMany(scope, docs, options) {
       const results = await importWithin(scope, proxy, waiting, call).catch(fail);
       for (const [i, result] of results.entries()) {
         const { code, detail, status } = result;
-        if (result instanceof SnipdbError) errors.push(result);
-        else if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
+        if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
         else changed = true;
       }
       waiting = waiting.slice(results.length);
@@ -69,21 +68,21 @@ export async function putMany(scope, docs, options) {
     ids.push(id);
     if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
     if (bytes > maxWriteBytes) {
-      // Send a large document as a separate put, which gets a longer timeout and can be written in parts.
+      // Send a large document as a separate put, which gets a longer timeout.
       if (waiting.length > 0) await flush();
       try {
         await putInput(scope, input, { wait, ...call });
         changed = true;
       } catch (error) {
         if (!refusesDocument(error)) return fail(error);
-        errors.push(amended(error, { id }));
+        errors.push(amended(error, { id, code: error.code || "body_too_large" })); // a proxy gives no code
       }
       continue;
     }
     if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) vectorWait.warnOfNoEmbedder();
     const line = JSON.stringify({ id, ...fields });
     if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
-    waiting.push({ id, owner: fields.owner, line, input });
+    waiting.push({ id, owner: fields.owner, line });
     size += line.length + 1;
   }
   await flush();
@@ -95,7 +94,7 @@ export async function putMany(scope, docs, options) {
 /**
  * Imports as many of `docs` as fit into `proxy.maxChars`, and returns their results. If a proxy refuses the request as
  * too large, it sets the limit to half the request's size and returns no results, so that the caller tries again. If
- * the refused request had only one document, it sends that document as a put instead.
+ * the refused request had only one document, the refusal is that document's result.
  *
  * @param {Scope} scope
  * @param {{ maxChars: number }} proxy
@@ -115,30 +114,9 @@ async function importWithin(scope, proxy, docs, options) {
     return await importLines(scope, some, options);
   } catch (error) {
     if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
-    if (some[0] && some.length === 1) return [await putLine(scope, some[0], error, options)];
+    if (some.length === 1) return [{ status: 413, code: "body_too_large", detail: error.detail }];
     proxy.maxChars = size / 2;
     return [];
-  }
-}
-
-/**
- * Sends a document that was too large for a proxy as a put, because a put, unlike an import, can be written in parts.
- * Returns the document's result, or its error if it is refused.
- *
- * @param {Scope} scope
- * @param {Line} line
- * @param {SnipdbError} tooLarge
- * @param {CallOptions} options
- */
-async function putLine(scope, { input }, tooLarge, options) {
-  // A document is only split between snippets, so it needs at least two to be written in parts.
-  if (input.fields.snippets.length < 2) return { status: 413, code: "body_too_large", detail: tooLarge.detail };
-  try {
-    await putInput(scope, input, options);
-    return {};
-  } catch (error) {
-    if (!refusesDocument(error)) throw error;
-    return amended(error, { id: input.id, code: error.code || "body_too_large" });
   }
 }
 

@@ -1,6 +1,5 @@
 import { fromJSON } from "./documents.js";
 import { SnipdbError, afterChanges, failBeforeWrite, hasCode } from "./errors.js";
-import { newID } from "./ids.js";
 
 /**
  * @import { CallOptions, CollectionInfo, CollectionOptions, CollectionSettings } from "./index.js"
@@ -83,7 +82,6 @@ export class Settings {
     if (this.#prepared === prepared) this.#prepared = undefined; // unless a concurrent write is opening it
     try {
       await this.prepare([]).catch(failBeforeWrite);
-      if (request.shared) request.shared.key = newID(); // the nodes have stored their refusal under the old key
       return await send();
     } catch (error) {
       throw inDoubt ? afterChanges(error) : error;

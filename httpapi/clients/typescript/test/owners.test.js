@@ -45,7 +45,7 @@ for (const ids of ["per_owner", undefined]) {
   });
 }
 
-withName("writes of several requests keep to the owner", async (name) => {
+withName("large writes keep to the owner", async (name) => {
   const everybody = db.collection(name, { ids: "per_owner" });
   const content = Array(3).fill("x".repeat(900_000));
   await everybody.put({ id: "x", content: "ownerless" });
