@@ -272,7 +272,7 @@ class Collection {
         try {
             for (let pause = 1;; pause = Math.min(2 * pause, maxPause)) {
                 await ticket.wait(options.signal);
-                const doc = await this.#scope.get(id, options).catch(errors_js_1.failBeforeWrite);
+                const doc = await this.#scope.get(id, { ...options, consistency: "linearizable" }).catch(errors_js_1.failBeforeWrite);
                 if (!doc)
                     throw (0, scope_js_1.missing)(id);
                 const changes = typeof change === "function" ? await change(doc) : change;

@@ -13,10 +13,12 @@ class Snipdb {
     #ownTimeout;
     constructor(options) {
         options = (0, options_js_1.accepted)("Snipdb", options);
-        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry } = options;
+        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, consistency } = options;
         this.#endpoints = [endpoints].flat();
         const token = options.token?.trim();
-        this.#transport = new transport_js_1.Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+        this.#transport = new transport_js_1.Transport({
+            endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry, consistency,
+        });
         this.#ownTimeout = options.timeout;
     }
     [Symbol.for("nodejs.util.inspect.custom")]() {

@@ -174,12 +174,13 @@ class Transport {
             headers["Idempotency-Key"] = (0, ids_js_1.newID)();
         if (wait)
             query.set("wait", "embedded");
-        if (consistency)
-            query.set("consistency", consistency);
-        else if (!write && this.#index > 0) {
-            query.set("consistency", "session");
-            query.set("min_index", String(this.#index));
-            query.set("cluster_id", this.#cluster);
+        if (!write) {
+            const level = consistency ?? this.#options.consistency ?? "linearizable";
+            query.set("consistency", level);
+            if (level === "session" && this.#index > 0)
+                query.set("min_index", String(this.#index));
+            if ((level === "session" || !consistency) && this.#cluster)
+                query.set("cluster_id", this.#cluster);
         }
         return { method, path, query, headers, body };
     }

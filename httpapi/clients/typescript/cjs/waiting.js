@@ -82,7 +82,7 @@ class VectorWait {
         return true;
     }
     async #hasAdvanced(scope, portion) {
-        const docs = await scope.getMany(portion.ids, this.#call);
+        const docs = await scope.getMany(portion.ids, { ...this.#call, consistency: "session" });
         const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
         const own = docs.filter(({ id, owner }) => !owner || !ownerless.has(id));
         const missing = own.flatMap(({ id, snippets }) => snippets.filter(({ embedded }) => !embedded).map(() => id));

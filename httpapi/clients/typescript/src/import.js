@@ -152,7 +152,7 @@ export async function warnOfLostVectors(scope, written, { timeout, signal }) {
   const keys = new Set(written.map(keyOf));
   try {
     for (const query of inURLs(written.map(({ id }) => id))) {
-      const docs = await scope.getMany(query.getAll("id"), { timeout, signal });
+      const docs = await scope.getMany(query.getAll("id"), { timeout, signal, consistency: "session" });
       if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded))) continue;
       if (await scope.settings.embedder({ timeout, signal })) return;
       return scope.transport.warnOnce(

@@ -32,7 +32,7 @@ const changes = {
 
 const calls = {
   ...changes,
-  Snipdb: ["endpoints", "token", "timeout", "fetch", "headers", "onRetry", "strict"],
+  Snipdb: ["endpoints", "token", "timeout", "consistency", "fetch", "headers", "onRetry", "strict"],
   collections: read,
   collection: [...settings, "owner", "forceOwner", "ids", "createCollection"],
   forOwner: ["forceOwner"],

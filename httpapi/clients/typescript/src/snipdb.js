@@ -16,10 +16,12 @@ export class Snipdb {
   /** @param {SnipdbOptions} options */
   constructor(options) {
     options = accepted("Snipdb", options);
-    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry } = options;
+    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, consistency } = options;
     this.#endpoints = [endpoints].flat();
     const token = options.token?.trim(); // a token that was read from a file usually ends with a line break
-    this.#transport = new Transport({ endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry });
+    this.#transport = new Transport({
+      endpoints: this.#endpoints, token, timeout, fetch, headers, onRetry, consistency,
+    });
     this.#ownTimeout = options.timeout;
   }
 

@@ -137,7 +137,7 @@ export class VectorWait {
    * @param {Portion} portion
    */
   async #hasAdvanced(scope, portion) {
-    const docs = await scope.getMany(portion.ids, this.#call);
+    const docs = await scope.getMany(portion.ids, { ...this.#call, consistency: "session" });
     // If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore those
     // documents if there is an ownerless one, because that is the one that was written.
     const ownerless = new Set(docs.filter(({ owner }) => !owner).map(({ id }) => id));
@@ -164,7 +164,7 @@ export class VectorWait {
     return mayAllBeNew ? snippets.length : snippets.length - kept;
   }
 
-  /** Advances the session to the newest log index, so that later reads see the vectors even on a lagging node. */
+  /** Advances the session to the newest log index, so that session reads see the vectors even on a lagging node. */
   #advanceSession() {
     const query = new URLSearchParams({ limit: "1" });
     const read = { path: "/docs", query, consistency: "linearizable", advancesSession: true, ...this.#call };

@@ -120,6 +120,15 @@ withNotes("a counter that many increase at once", async (notes) => {
   assert.deepEqual((await notes.get("n1")).metadata, after.metadata);
 });
 
+withNotes("a read at any node sees another client's write", async (notes) => {
+  const readers = endpoints.map((endpoint) => new Snipdb({ endpoints: endpoint }).collection(notes.name));
+  for (let n = 1; n <= 10; n++) {
+    await notes.put({ id: n, content: "text" });
+    const counts = [notes.count({ consistency: "session" }), ...readers.map((reader) => reader.count())];
+    assert.deepEqual(await Promise.all(counts), Array(counts.length).fill(n));
+  }
+});
+
 withNotes("many add to a document", async (notes) => {
   await notes.put({ id: "n1", content: "0" }, { new: true });
   await assert.rejects(notes.put({ id: "n1", content: "1" }, { new: true }), { code: "already_exists" });
