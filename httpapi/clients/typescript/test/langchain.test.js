@@ -67,6 +67,13 @@ test("maximal marginal relevance leaves out what is alike", options, async () =>
   assert.deepEqual(found[0].metadata, metadata);
 });
 
+test("a question has no operators", options, async () => {
+  const store = await SnipdbVectorStore.fromTexts(["aaa", "ccc"], {}, new Letters({}), config());
+  for (const searchType of ["similarity", "mmr"]) {
+    assert.deepEqual(texts(await store.asRetriever({ k: 1, searchType }).invoke('-aaa +zzz "x y"')), ["aaa"]);
+  }
+});
+
 test("a blank page is stored with the others", options, async () => {
   const { collection } = config();
   const store = await SnipdbVectorStore.fromTexts(["aaa", "", "ccc"], {}, new Letters({}), { collection });
