@@ -48,9 +48,6 @@ token with an owner only sees and changes the documents of that owner.`,
 		if expires < 0 {
 			return usagef("--expires must be above 0, not %s", expires)
 		}
-		if len(collections) == 0 && cmd.Flags().Changed("collection") {
-			a.warn("--collection is empty, so the token is for all collections")
-		}
 		if len(collections) > 0 {
 			in.Collections = client.Only(collections)
 		}
