@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/cluster/localuser"
 )
 
 // HostOptions configure a Host. The caller has checked what comes from an operator.
@@ -30,6 +31,8 @@ type HostOptions struct {
 	Version string
 	// TLS returns the configuration for the next connection between nodes. nil: no TLS.
 	TLS func() *tls.Config
+	// Users says which of this machine's users may connect to the port. nil: all.
+	Users *localuser.Guard
 	// Admission bounds the writes in flight, the disk and the memory. NewHost sets its Logger and
 	// Registerer.
 	Admission admission.Options
@@ -82,6 +85,7 @@ func NewHost(o HostOptions) (*Host, error) {
 		Advertise:  o.RaftAdvertise,
 		NodeID:     o.NodeID,
 		TLS:        o.TLS,
+		Users:      o.Users,
 		Logger:     log,
 		Registerer: o.Registerer,
 	})

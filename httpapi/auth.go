@@ -67,6 +67,10 @@ func (x *exchange) authenticate() error {
 	token := x.bearerToken()
 	switch {
 	case !x.secured() && !tokenForm.MatchString(token):
+		if err := transport.CheckUser(x.g.Request); err != nil {
+			return apierr.New(wire.CodeUnauthorized, "",
+				"without a token, %v. Other users need one from `snipctl token create`, or a node with --insecure", err)
+		}
 		x.who = principal{role: roleAdmin} // without authentication, every client is an administrator
 		return nil
 	case token == "" && hasAdminCertificate(x.g.Request.TLS):

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/snipdb/snipdb/cluster/localuser"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/parser"
 )
@@ -95,9 +96,11 @@ type Options struct {
 	// AllowedOrigins are the web sites whose pages may use the API from a browser,
 	// for example https://app.example.com. Default: none.
 	AllowedOrigins []string
-	// HostNames are the names by which clients on this machine may call the node. IP
+	// HostNames are the names by which clients may call the node on loopback, or without authentication. IP
 	// addresses, localhost and the hosts of AllowedOrigins always work.
 	HostNames []string
+	// Users says which of this machine's users are served without authentication. Default: all.
+	Users *localuser.Guard
 }
 
 // settings are the options and the limits that only tests change.

@@ -73,7 +73,8 @@ var checks = []func(*exchange) error{
 
 // serve takes a request through the checks to its route.
 func (x *exchange) serve() (*reply, error) {
-	if preflight, err := x.s.sites.Check(x.g.Writer, x.g.Request); err != nil || preflight {
+	open := x.route.Role != roleNone && !x.secured()
+	if preflight, err := x.s.sites.Check(x.g.Writer, x.g.Request, open); err != nil || preflight {
 		return &reply{status: http.StatusNoContent}, err
 	}
 	if x.route.unrouted() {

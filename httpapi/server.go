@@ -58,6 +58,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	s.router = s.newRouter()
 	s.transport = transport.NewServer(s.router, transport.Options{
 		TLS:                 o.TLS,
+		Users:               o.Users,
 		MaxConnections:      o.MaxConnections,
 		ReservedConnections: o.ReservedConnections,
 		MaxTimeout:          o.MaxTimeout,

@@ -1,9 +1,14 @@
 package httpapi
 
 import (
+	"context"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -56,6 +61,45 @@ func TestCrossSiteRequests(t *testing.T) {
 	}
 	if transferred > 0 {
 		t.Errorf("the leadership was transferred %d times", transferred)
+	}
+}
+
+func TestHostNamesBeyondLoopback(t *testing.T) {
+	get := func(n *node, url string) *httptest.ResponseRecorder {
+		ctx := context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv4(172, 18, 0, 2)})
+		r := httptest.NewRequestWithContext(ctx, "GET", url, nil)
+		if n.server.opts.RootToken != "" {
+			r.Header.Set("Authorization", "Bearer "+n.server.opts.RootToken)
+		}
+		w := httptest.NewRecorder()
+		n.server.router.ServeHTTP(w, r)
+		return w
+	}
+	open := startNode(t, func(o *settings) {
+		o.Gatherer = prometheus.NewRegistry()
+		o.HostNames = []string{"n1"}
+		o.AllowedOrigins = []string{"http://db:8001"}
+	})
+	for _, path := range []string{"/v1/collections", "/collections", "/metrics"} {
+		w := get(open, "http://other.example:8001"+path)
+		saysWhatToSet := strings.Contains(w.Body.String(), "--allowed-origins http://other.example:8001")
+		if w.Code != http.StatusForbidden || !saysWhatToSet {
+			t.Errorf("%s under an unknown name: %d %s", path, w.Code, w.Body)
+		}
+		for _, host := range []string{"n1", "db", "snipdb", "host.docker.internal", "localhost", "172.18.0.2"} {
+			if w := get(open, "http://"+host+":8001"+path); w.Code != http.StatusOK {
+				t.Errorf("%s at %s: %d %s", path, host, w.Code, w.Body)
+			}
+		}
+	}
+	for _, path := range []string{"/livez", "/readyz", "/healthz"} {
+		if w := get(open, "http://other.example"+path); w.Code != http.StatusOK {
+			t.Errorf("%s under an unknown name: %d %s", path, w.Code, w.Body)
+		}
+	}
+	secured := startNode(t, func(o *settings) { o.RootToken = strings.Repeat("r", 40) })
+	if w := get(secured, "http://other.example/v1/collections"); w.Code != http.StatusOK {
+		t.Errorf("with authentication: %d %s", w.Code, w.Body)
 	}
 }
 

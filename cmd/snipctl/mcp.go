@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cluster/localuser"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/mcpserver"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -66,7 +67,8 @@ With --read-owner, the agent also finds the memories of others, and can't change
 	f.Var(&shared, "read-owner", "with --owner: also read the memories of this owner, as TYPE/ID; repeatable")
 	f.BoolVar(&options.ReadOnly, "read-only", false, "offer only the tools that read")
 	f.StringVar(&listen, "listen", "", "serve HTTP on this address, such as 127.0.0.1:8010, instead of standard input")
-	f.BoolVar(&insecure, "insecure", false, "allow listening beyond loopback; there is no TLS, so put a proxy in front")
+	f.BoolVar(&insecure, "insecure", false,
+		"allow listening beyond loopback, without TLS, and admit all users of this machine")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		options.Owner = owner.one()
 		options.ReadOwners = shared.ownerFlag
@@ -127,6 +129,9 @@ func (a *app) serveMCP(ctx context.Context, options mcpserver.Options, listen st
 	}
 	defer cl.Close()
 
+	if !insecure {
+		options.Users = localuser.NewGuard(localuser.Options{ServiceGroup: true})
+	}
 	listener, err := net.ListenTCP("tcp", addr)
 	if err != nil {
 		return err

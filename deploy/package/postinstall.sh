@@ -26,3 +26,4 @@ in /etc/snipdb. For a single node that searches by meaning, set "model" in /etc/
   snipctl wait
 TEXT
 fi
+echo 'Without tokens, the node serves only root and the group snipdb. To add a user: sudo usermod -aG snipdb USER'

@@ -7,7 +7,7 @@ data-dir: /var/lib/snipdb
 #model: sentence-transformers/all-MiniLM-L6-v2
 #reranker: cross-encoder/ms-marco-MiniLM-L6-v2
 
-# As it is, this node is a cluster of one that only programs on this machine can reach.
+# As it is, this node is a cluster of one that serves only this machine's root and group snipdb.
 # For a cluster of three, set these on each machine before its first start, with its own
 # node-id and addresses. The other lines are the same on all machines. Keep them for good:
 # a node that has lost its disk finds the others by them.

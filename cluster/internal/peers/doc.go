@@ -28,4 +28,5 @@
 //
 // Without TLS the names in the handshake are claims. They protect against
 // mistakes, not against attackers, who must not be able to reach the port.
+// On loopback, Options.Users keeps the machine's other users out.
 package peers

@@ -86,7 +86,8 @@ const (
 	refuseNotReady refusal = 4
 	refuseKind     refusal = 5
 	refuseFrame    refusal = 6
-	// refuseCertificate: the dialling node isn't the one that its certificate names.
+	// refuseCertificate: the dialling node isn't the one that its certificate names, or, without TLS, another
+	// user of this machine runs it.
 	refuseCertificate refusal = 7
 )
 

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/certs"
+	"github.com/snipdb/snipdb/cluster/localuser"
 )
 
 const (
@@ -48,7 +49,9 @@ type Options struct {
 	NodeID    string
 	// TLS returns the configuration for a new connection, in both directions; nil: in
 	// clear. The certificates must name the nodes (see package certs).
-	TLS        func() *tls.Config
+	TLS func() *tls.Config
+	// Users says which of this machine's users may connect; nil: all.
+	Users      *localuser.Guard
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 
@@ -60,6 +63,7 @@ type Port struct {
 	nodeID    string
 	advertise string
 	tls       func() *tls.Config
+	users     *localuser.Guard
 	limits    limits
 	log       *slog.Logger
 	metrics   *metrics
@@ -111,6 +115,7 @@ func Listen(o Options) (*Port, error) {
 		nodeID:    o.NodeID,
 		advertise: o.Advertise,
 		tls:       o.TLS,
+		users:     o.Users,
 		limits:    o.limits,
 		log:       o.Logger,
 		metrics:   newMetrics(o.Registerer),
@@ -258,6 +263,7 @@ func (p *Port) greet(raw net.Conn) (net.Conn, hello, *Endpoint, error) {
 	if err := tune(raw); err != nil {
 		p.log.Debug("peer port: set socket options", "error", err)
 	}
+	otherUser := p.users.Check(raw)
 	stream := raw
 	if p.tls != nil {
 		stream = tls.Server(raw, p.tls())
@@ -269,6 +275,9 @@ func (p *Port) greet(raw net.Conn) (net.Conn, hello, *Endpoint, error) {
 	var untrusted *tls.CertificateVerificationError
 	var notTLS tls.RecordHeaderError
 	switch {
+	case err == nil && otherUser != nil:
+		verdict = refuse(refuseCertificate, "without TLS, %v; run all nodes as one user, or give them certificates",
+			otherUser)
 	case err == nil && !provesNode(stream, h.From):
 		verdict = refuse(refuseCertificate, "the certificate is not that of node %s", h.From)
 	case err == nil:

@@ -16,6 +16,10 @@ import (
 // preflightAge is how long browsers cache the response to a preflight request, in seconds.
 const preflightAge = "600"
 
+// containerNames are what the manual's containers call a node: the name of its own container, and those of the host.
+// Nobody on the internet can own them.
+var containerNames = []string{"snipdb", "host.docker.internal", "host.containers.internal"}
+
 // Sites decides which web pages may use this node. A browser lets every page
 // send requests to every address that it can reach, this node's included.
 type Sites struct {
@@ -28,7 +32,7 @@ type Sites struct {
 
 // NewSites returns the checks for a node with these host names, which the pages of allowedOrigins may use.
 func NewSites(hostNames, allowedOrigins []string) (*Sites, error) {
-	s := &Sites{cross: http.NewCrossOriginProtection()}
+	s := &Sites{names: slices.Clone(containerNames), cross: http.NewCrossOriginProtection()}
 	for _, name := range hostNames {
 		s.names = append(s.names, plainName(name))
 	}
@@ -80,11 +84,14 @@ func plainName(host string) string { return strings.TrimSuffix(strings.ToLower(h
 // Check refuses writes by pages of other web sites. For allowed sites it sets the CORS headers and
 // recognises preflight requests, which need no more than status 204. Reads by other sites are served, but without the
 // CORS headers the browser hides the response from the page.
-func (s *Sites) Check(w http.ResponseWriter, r *http.Request) (preflight bool, err error) {
-	if !s.known(r) {
+//
+// A page can also point its own name at this node (DNS rebinding), and then has the node's origin. So Check refuses an
+// unknown Host on loopback, and at every address if the request is open: it gets its rights without authentication.
+func (s *Sites) Check(w http.ResponseWriter, r *http.Request, open bool) (preflight bool, err error) {
+	if (open || onLoopback(r)) && !s.known(r.Host) {
 		return false, apierr.New(wire.CodeCrossSite, "",
 			"this node is not called %.100q; use its IP address or localhost, "+
-				"or give the name in --http-advertise or --allowed-origins. "+
+				"or start it with --allowed-origins http://%.100[1]s. "+
 				"Otherwise a web page could point its own name at this node", r.Host)
 	}
 	if s.cross.Check(r) != nil {
@@ -110,15 +117,16 @@ func (s *Sites) Check(w http.ResponseWriter, r *http.Request) (preflight bool, e
 	return true, nil
 }
 
-// known reports whether the request's Host is a name of this node. It matters on
-// loopback: a page can point its own name there (DNS rebinding), and then has the same
-// origin as this node.
-func (s *Sites) known(r *http.Request) bool {
+func onLoopback(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	if local == nil || !local.IP.IsLoopback() || r.Host == "" {
+	return local != nil && local.IP.IsLoopback()
+}
+
+// known reports whether a request's Host is a name of this node.
+func (s *Sites) known(host string) bool {
+	if host == "" { // browsers always send one
 		return true
 	}
-	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}

@@ -18,6 +18,7 @@ package mcpserver
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -26,6 +27,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/snipdb/snipdb/cluster/localuser"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -44,6 +46,8 @@ type Options struct {
 	Version    string       // the program's version, which is reported to clients
 	// Zone is the user's time zone, or nil if it is unknown. ServeHTTP ignores it, because it serves many users.
 	Zone *time.Location
+	// Users says which of this machine's users ServeHTTP serves if the nodes need no token; nil: all.
+	Users *localuser.Guard
 }
 
 // ServeStdio serves one client over a pair of streams, until its input or the context ends.
@@ -78,6 +82,9 @@ func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.L
 	mux := http.NewServeMux()
 	mux.Handle("/mcp", m.guard(cl, tools))
 	h := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
+	h.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
+		return context.WithValue(ctx, otherUserKey{}, o.Users.Check(conn))
+	}
 	stopped := make(chan struct{})
 	cancelShutdown := context.AfterFunc(ctx, func() {
 		defer close(stopped)
@@ -101,21 +108,41 @@ func bearerToken(h http.Header) string {
 	return strings.TrimSpace(token)
 }
 
+// otherUserKey is the context key of the error with which Options.Users has refused a connection's user.
+type otherUserKey struct{}
+
 // guard refuses requests from web pages, which could reach this server through a local user's browser, and requests
-// whose token the nodes don't accept. The SDK's handler checks the Host header on loopback, against DNS rebinding.
+// that authenticate refuses. The SDK's handler checks the Host header on loopback, against DNS rebinding.
 func (m *memories) guard(cl *client.Client, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Origin") != "" {
 			http.Error(w, "web pages may not use this server", http.StatusForbidden)
 			return
 		}
-		// Any read validates the token. Other errors are ignored here; the tool call reports them.
-		_, _, err := cl.WithToken(bearerToken(r.Header)).GetDocument(r.Context(), m.collection, "-")
-		if client.CodeOf(err) == wire.CodeUnauthorized {
+		if err := m.authenticate(cl, r); err != nil {
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			http.Error(w, remote.Message(err), http.StatusUnauthorized)
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// authenticate returns an error if the nodes refuse the request's token, or if they would serve another user of this
+// machine only because the request reaches them from this server's user.
+func (m *memories) authenticate(cl *client.Client, r *http.Request) error {
+	// Any read validates a token. Other errors are ignored here; the tool call reports them.
+	refusalOf := func(token string) error {
+		_, _, err := cl.WithToken(token).GetDocument(r.Context(), m.collection, "-")
+		if client.CodeOf(err) != wire.CodeUnauthorized {
+			return nil
+		}
+		return err
+	}
+	// That another user has sent a token proves nothing, because nodes without tokens ignore most keys.
+	if otherUser, _ := r.Context().Value(otherUserKey{}).(error); otherUser != nil && refusalOf("") == nil {
+		return fmt.Errorf("unless the nodes ask for a token, %w. Other users need one from `snipctl token create`",
+			otherUser)
+	}
+	return refusalOf(bearerToken(r.Header))
 }

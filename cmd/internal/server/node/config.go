@@ -42,6 +42,8 @@ type Config struct {
 	CertsDir        string
 	Insecure        bool
 	RootTokenFile   string
+	// Private is set by Python's snipdb.local(). See users.go.
+	Private bool
 
 	HeartbeatTimeout time.Duration
 	ElectionTimeout  time.Duration
@@ -119,7 +121,8 @@ func (c *Config) Register(f *pflag.FlagSet) {
 		"shard that this node belongs to; each shard holds its own part of the data")
 	f.StringVar(&c.CertsDir, "certs-dir", "",
 		"directory with ca.crt, node.crt and node.key; turns TLS on for both addresses")
-	f.BoolVar(&c.Insecure, "insecure", false, "allow listening beyond loopback without TLS")
+	f.BoolVar(&c.Insecure, "insecure", false,
+		"without TLS, allow listening beyond loopback, and admit all users of this machine")
 
 	f.StringVar(&c.RootTokenFile, "root-token-file", "",
 		"file with an administrator's token; the same on all nodes. With it, every request needs a token")
@@ -160,8 +163,8 @@ func (c *Config) Register(f *pflag.FlagSet) {
 	c.registerHidden(f)
 }
 
-// registerHidden declares what an operator has no reason to change. Tests do, so
-// that timers fire and limits are reached within seconds.
+// registerHidden declares what an operator has no reason to change. snipdb.local() sets --private. Tests change the
+// rest, so that timers fire and limits are reached within seconds.
 func (c *Config) registerHidden(f *pflag.FlagSet) {
 	defaults := cluster.DefaultOptions()
 	f.DurationVar(&c.TickInterval, "tick-interval", defaults.TickInterval,
@@ -178,8 +181,9 @@ func (c *Config) registerHidden(f *pflag.FlagSet) {
 		"maximum writes waiting for Raft; a reserve of a quarter comes on top, for owners with few writes waiting")
 	f.IntVar(&c.MaxConcurrentWrites, "max-concurrent-writes", 0,
 		"maximum concurrent writes; a reserve of up to 128 comes on top, for owners with few (default: 1024)")
+	f.BoolVar(&c.Private, "private", false, "keep other users out even where the kernel can't tell who has connected")
 	for _, name := range []string{
-		"tick-interval", "promote-after", "log-write-limit", "drain-time",
+		"private", "tick-interval", "promote-after", "log-write-limit", "drain-time",
 		"snapshot-log-bytes", "max-in-flight", "max-concurrent-writes",
 	} {
 		_ = f.MarkHidden(name)
@@ -467,15 +471,17 @@ func (c *Config) level() slog.Level {
 	return level
 }
 
-// hostNames returns the names under which clients may call this node: its
-// machine's, and those in its addresses.
+// hostNames returns the names under which clients may call this node: its id, its
+// machine's name, and those in its addresses.
 func (c *Config) hostNames() []string {
-	var names []string
+	names := []string{c.NodeID}
 	if host, err := os.Hostname(); err == nil {
 		names = append(names, host)
 	}
-	if host, _, err := net.SplitHostPort(c.HTTPAddr); err == nil {
-		names = append(names, host)
+	for _, addr := range []string{c.HTTPAddr, c.RaftAdvertise} {
+		if host, _, err := net.SplitHostPort(addr); err == nil {
+			names = append(names, host)
+		}
 	}
 	for _, base := range append([]string{c.HTTPAdvertise}, c.Join...) {
 		if u, err := url.Parse(base); err == nil {

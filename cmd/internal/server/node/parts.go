@@ -32,6 +32,7 @@ func (s *server) hostOptions() cluster.HostOptions {
 		RaftAdvertise: s.config.RaftAdvertise,
 		HTTPAdvertise: s.config.HTTPAdvertise,
 		Version:       s.version,
+		Users:         s.config.raftUsers(),
 		Admission: admission.Options{
 			MaxCommands:  s.config.MaxInFlight,
 			DiskLowBytes: uint64(s.config.DiskLowBytes),
@@ -176,6 +177,7 @@ func (s *server) apiOptions() (httpapi.Options, error) {
 		AllowedOrigins:   s.config.AllowedOrigins,
 		HostNames:        s.config.hostNames(),
 		RootToken:        rootToken,
+		Users:            s.config.apiUsers(),
 		Shards:           s.shards.Several,
 	}
 	if s.certs != nil {

@@ -177,6 +177,9 @@ func (s *server) start(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = s.dir.Explain(err) }()
+	if err := s.config.keepPrivate(); err != nil {
+		return err
+	}
 	// On a full disk a start could wait forever, and its clients with it. Exit
 	// instead: they go to another node.
 	defer s.exitIfOutOfSpace()()

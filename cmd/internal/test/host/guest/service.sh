@@ -54,6 +54,14 @@ unit_is_sandboxed() {
   prints $'Seccomp:\t2' cat "/proc/$(property MainPID)/status"
 }
 
+only_root_and_the_group_are_served() {
+  useradd ben
+  fails_with 'usermod -aG snipdb' runuser -u ben -- snipctl doc get faq billing
+  usermod -aG snipdb ben
+  prints "$refunds" runuser -u ben -- snipctl doc get faq billing
+  userdel ben
+}
+
 every_place_still_works() {
   local place
   for place in "${places[@]}"; do
@@ -129,6 +137,7 @@ if [ "$BOOT" = 1 ]; then
   check last_release_stores_data
   check upgrade_restarts_the_node_with_its_settings_and_data
   check unit_is_sandboxed
+  check only_root_and_the_group_are_served
   check every_place_still_works
   check disk_that_is_mounted_later_gets_the_backup
   check reads_a_pdf
