@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import multiprocessing
 import os
 import pickle
+import shutil
 import subprocess
 import sys
 from pathlib import Path
 
+import httpx
 import pytest
 
 import snipdb
@@ -42,6 +45,43 @@ def test_directory_is_kept_and_shared(tmp_path: Path) -> None:
         second.collection("notes").put("n1", "text")
     with snipdb.local(tmp_path / "memory", flags=["--profile=small"]) as again:
         assert again.collection("notes").count() == 1
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can act as another user")
+def test_another_user_is_refused() -> None:
+    with snipdb.local() as db:
+        url = f"{db.endpoints[0]}/v1/collections"
+        assert httpx.get(url).is_success
+        curl = ["curl", "--silent", "--noproxy", "*", url]
+        assert b"runs as user 65534" in subprocess.check_output(curl, user=65534)  # noqa: S603
+
+
+def test_node_is_private_where_the_kernel_cannot_tell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    # In a user namespace without a mapping, all users have the same id.
+    sandboxed = tmp_path / "snipdb"
+    sandboxed.write_text(f'#!/bin/sh\nexec unshare --user {shutil.which("snipdb")} "$@"\n')
+    sandboxed.chmod(0o700)
+    if subprocess.call([sandboxed, "--help"], stdout=subprocess.DEVNULL) != 0:  # noqa: S603
+        pytest.skip("user namespaces are not allowed here")
+
+    async def count(endpoints: list[str]) -> int:
+        async with snipdb.AsyncClient(endpoints) as client:
+            return await client.collection("notes").count()
+
+    memory = tmp_path / "memory"
+    with monkeypatch.context() as sandbox:
+        sandbox.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+        with snipdb.local(memory) as db, snipdb.local(memory) as second:
+            db.collection("notes").put("n1", "text")
+            assert httpx.get(f"{db.endpoints[0]}/v1/collections").status_code == httpx.codes.UNAUTHORIZED
+            assert (memory / "local.token").stat().st_mode & 0o077 == 0
+            assert second.collection("notes").count() == 1
+            assert asyncio.run(count(db.endpoints)) == 1
+            with pickle.loads(pickle.dumps(db)) as copied:  # noqa: S301
+                assert copied.collection("notes").count() == 1
+    with snipdb.local(memory) as db:
+        assert db.collection("notes").count() == 1
+        assert not (memory / "local.token").exists()
 
 
 def test_node_ends_with_a_killed_parent(tmp_path: Path) -> None:

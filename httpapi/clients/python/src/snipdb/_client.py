@@ -231,6 +231,13 @@ class AsyncCollection(_Collection["AsyncClient"]):
         return found
 
 
+class LocalAddress(str):
+    """The address of a node of snipdb.local(), with the token that the node needs in some sandboxes."""
+
+    __slots__ = ("token",)
+    token: str | None
+
+
 class _Client(Generic[H, C]):
     """The base class of Client and AsyncClient."""
 
@@ -254,6 +261,8 @@ class _Client(Generic[H, C]):
         every request.
         """
         addresses = [endpoints] if isinstance(endpoints, str) else [*endpoints]
+        if token is None and len(addresses) == 1 and isinstance(addresses[0], LocalAddress):
+            token = addresses[0].token
         self._cluster = Cluster(addresses, token, DEFAULT_TIMEOUT if timeout is None else timeout, headers or {})
         self._cluster.has_own_timeout = timeout is not None
         self._certs_dir = None if certs_dir is None else Path(certs_dir).absolute()

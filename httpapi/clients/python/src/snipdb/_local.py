@@ -6,6 +6,9 @@ them with flock, because the kernel releases such a lock even if its process is 
 - local.lock: each user holds a shared lock. _supervisor.py waits for the exclusive one, and then stops the node.
 - local.log: the node's output. Whoever gets its exclusive lock starts the node, which inherits the lock. So it is
   locked while the node runs. Its first line has the flags, and a later one the address.
+
+The node serves only its own user and root. Where the kernel can't tell it who has connected, it instead requires the
+token that it writes to local.token.
 """
 
 from __future__ import annotations
@@ -27,7 +30,7 @@ from typing import Any
 
 import httpx
 
-from ._client import Client
+from ._client import Client, LocalAddress
 from ._errors import Error
 
 if sys.platform != "win32":
@@ -82,8 +85,15 @@ def local(
 
 class _LocalClient(Client):
     def __init__(self, node: _Node, url: str, timeout: float | None) -> None:
-        super().__init__(url, timeout=timeout)
+        self._address = LocalAddress(url)
+        self._address.token = node.token()
+        super().__init__(self._address, timeout=timeout)
         self._release = weakref.finalize(self, node.release)  # also runs when the program exits
+
+    @property
+    def endpoints(self) -> list[str]:
+        """The node's address. Another client that is given it needs no token."""
+        return [self._address]
 
     def close(self) -> None:
         super().close()
@@ -128,6 +138,12 @@ class _Node:
                 sleep(POLL_INTERVAL)
         raise Error(f"the local node is not ready after {timeout} seconds:\n{self._log_tail()}", code="timeout")
 
+    def token(self) -> str | None:
+        """Return the token of the running node, if it needs one to keep other users out."""
+        with suppress(FileNotFoundError):
+            return (self._dir / "local.token").read_text()
+        return None
+
     def _spawn(self) -> None:
         """Start a node, unless one holds the lock on the log."""
         with (self._dir / "local.log").open("ab", buffering=0) as output:
@@ -135,18 +151,20 @@ class _Node:
                 return
             log.info("starting a node; its log is %s", output.name)
             output.truncate(0)
+            (self._dir / "local.token").unlink(missing_ok=True)
             output.write(json.dumps({"flags": self.flags}).encode() + b"\n")
             supervisor = [sys.executable, "-I", "-S", str(Path(__file__).with_name("_supervisor.py"))]
             supervisor += [str(self._dir / "local.lock"), str(self._dir) if self._temporary else ""]
             serve = [self._program, "serve", "--node-id=local", "--http-addr=127.0.0.1:0", "--raft-addr=127.0.0.1:0"]
             serve += [*self.flags, f"--data-dir={self._dir}", "--log-format=json", "--log-level=info"]
+            # These variables are settings of another node, and could make this one join its cluster.
+            env = {name: value for name, value in os.environ.items() if not name.startswith("SNIPDB_")}
             self._supervisor = subprocess.Popen(  # noqa: S603
                 supervisor + serve,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,
-                # These variables are settings of another node, and could make this one join its cluster.
-                env={name: value for name, value in os.environ.items() if not name.startswith("SNIPDB_")},
+                env=env | {"SNIPDB_PRIVATE": "true"},
                 start_new_session=True,  # so that interrupting a notebook's cell doesn't stop the node
             )
             _supervisors.append(self._supervisor)
