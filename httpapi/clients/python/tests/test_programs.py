@@ -82,7 +82,7 @@ def test_proxy_variables(recorder: Recorder, monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setenv("no_proxy", "")
     snipdb.Client("http://node.invalid:8001").collection("notes").count()
     snipdb.Client(recorder.url).collection("notes").count()  # loopback is reached directly
-    paths = [path for _, path, _ in recorder.requests]
+    paths = [path.partition("?")[0] for _, path, _ in recorder.requests]
     assert paths == ["http://node.invalid:8001/v1/collections/notes/count", "/v1/collections/notes/count"]
 
 

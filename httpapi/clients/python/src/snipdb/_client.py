@@ -12,12 +12,11 @@ from time import sleep
 from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, overload
 
 from ._calls import Callback, Reply, Send, Steps
-from ._cluster import Cluster
+from ._cluster import Cluster, Consistency
 from ._collection import Calls, Documents
 from ._conditions import Omitted, OwnerPair, is_forced, stated
 from ._data import CollectionInfo, Document, Id, Ids, Quota, as_owner
 from ._http import AsyncConnections, Connections, options
-from ._scope import Consistency
 from ._settings import Settings, list_collections
 
 DEFAULT_TIMEOUT = 30  # seconds
@@ -252,18 +251,21 @@ class _Client(Generic[H, C]):
         timeout: float | None = None,
         certs_dir: str | Path | None = None,
         headers: Mapping[str, str] | None = None,
+        consistency: Consistency = "linearizable",
     ) -> None:
         """Create a client. Give it the addresses of several nodes, so that calls succeed even if one node is down.
 
         `timeout` limits a call, including its retries, in seconds. If you don't set it, the limit is 30, but a call
         with wait="embedded" may take longer, as long as new vectors keep arriving. `certs_dir` is a folder with the
         cluster's ca.crt, and with client.crt and client.key if the client has a certificate. `headers` are sent with
-        every request.
+        every request. `consistency` is the level of reads that name none: "linearizable" sees every acknowledged write,
+        "session" at least those of this client, and "local" whatever the node has.
         """
         addresses = [endpoints] if isinstance(endpoints, str) else [*endpoints]
         if token is None and len(addresses) == 1 and isinstance(addresses[0], LocalAddress):
             token = addresses[0].token
-        self._cluster = Cluster(addresses, token, DEFAULT_TIMEOUT if timeout is None else timeout, headers or {})
+        seconds = DEFAULT_TIMEOUT if timeout is None else timeout
+        self._cluster = Cluster(addresses, token, seconds, headers or {}, consistency)
         self._cluster.has_own_timeout = timeout is not None
         self._certs_dir = None if certs_dir is None else Path(certs_dir).absolute()
         self._connect()

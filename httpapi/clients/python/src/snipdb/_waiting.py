@@ -124,7 +124,8 @@ class VectorWait:
 
     def _has_advanced(self, scope: Scope, portion: _Portion) -> Steps[bool]:
         """Remove the fully embedded documents from a portion, and report whether any new vectors have arrived."""
-        docs = yield from scope._read_many(portion.ids, {"with_snippets": "true"})
+        query = {"with_snippets": "true"} | consistency_query(scope._cluster.consistency_in_writes)
+        docs = yield from scope._read_many(portion.ids, query)
         # If ids are per owner, a read without an owner also returns every owner's document with the same id. Ignore
         # those documents if there is an ownerless one, because that is the one that was written.
         ownerless = {doc["id"] for doc in docs if not doc.get("owner")}
