@@ -24,8 +24,8 @@ const (
 	forgetPath   = "/v1/collections/c/forget"
 	// longHistory is a number of versions that takes three batches.
 	longHistory = 2*snippet.MaxBatch + 50
-	// replaceHead gives the history of putHistory a lifetime.
-	replaceHead = `{"id":"new","text":"at home","replaces":["v0"],"days":30}`
+	// replaceHead overwrites the current version of putHistory, which gives the history a lifetime.
+	replaceHead = `{"id":"v0","text":"at home","days":30}`
 )
 
 // putHistory stores the fact v0 with its former versions v1, v2 and so on. The versions form a binary tree, which is
@@ -174,8 +174,8 @@ func TestARefusedFactLeavesALongHistoryAlone(t *testing.T) {
 	n := startNode(t, nil)
 	n.putHistory(t, longHistory)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/taken", `{"content":"A","owner":{"type":"user","id":"ben"}}`)
-	tooLarge := `{"text":"` + strings.Repeat("at home. ", 300_000) + `","replaces":["v0"],"days":30}`
-	longTitle := `{"text":"at home","title":"` + strings.Repeat("x", 100_000) + `","replaces":["v0"],"days":30}`
+	tooLarge := `{"text":"` + strings.Repeat("at home. ", 300_000) + `","id":"v0","days":30}`
+	longTitle := `{"text":"at home","title":"` + strings.Repeat("x", 100_000) + `","id":"v0","days":30}`
 	for _, body := range []string{tooLarge, longTitle} {
 		if got := n.do(t, "POST", rememberPath, body); !strings.Contains(string(got.body), `"not_applied"`) {
 			t.Errorf("got %d %.300s, want a refusal", got.status, got.body)
@@ -191,8 +191,11 @@ func TestAFactThatAQuotaRefusesLeavesALongHistoryAlone(t *testing.T) {
 	n := startNode(t, nil)
 	n.putHistoryOf(t, &wire.Owner{Type: "user", ID: "ana"}, longHistory)
 	n.want(t, 200, nil, "PUT", "/v1/collections/c", fmt.Sprintf(`{"quota":{"documents":%d}}`, longHistory))
-	refused := n.want(t, 403, nil, "POST", rememberPath, replaceHead, wire.HeaderIdempotencyKey, "key").problem(t)
-	if got := n.permanentDocuments(t); refused.Outcome != contract.OutcomeNotApplied || got != longHistory {
+	// The fact must be temporary, or it would be suspended, and its history would keep its lifetime anyway.
+	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v0", `{"expires_at":"2999-01-01T00:00:00Z"}`)
+	const shorter = `{"text":"at home","replaces":["v0"],"days":30}`
+	refused := n.want(t, 403, nil, "POST", rememberPath, shorter, wire.HeaderIdempotencyKey, "key").problem(t)
+	if got := n.permanentDocuments(t); refused.Outcome != contract.OutcomeNotApplied || got != longHistory-1 {
 		t.Errorf("the refusal is %+v, and %d documents are still permanent", refused, got)
 	}
 }
@@ -252,7 +255,7 @@ func TestARateLimitCountsACallOfSeveralCommandsOnce(t *testing.T) {
 	n.onPropose = nil
 	limit("c")
 	n.remember(t, replaceHead, wire.HeaderIdempotencyKey, "key")
-	n.want(t, 429, nil, "POST", forgetPath, `{"ids":["new"]}`)
+	n.want(t, 429, nil, "POST", forgetPath, `{"ids":["v0"]}`)
 
 	limit("other")
 	n.putHistory(t, longHistory)

@@ -12,28 +12,13 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Released programs may rely on the erasure, and on the response.
-func TestWithoutKeepPermanentAFactExpiresWithItsSuccessor(t *testing.T) {
+func TestATemporaryFactSuspendsAPermanentOne(t *testing.T) {
 	n := startNode(t, nil)
 	n.remember(t, `{"id":"lyon","text":"Lyon"}`)
-	rome := n.remember(t, `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"]}`)
-	var lyon wire.Document
-	n.want(t, 200, &lyon, "GET", "/v1/collections/c/docs/lyon", "")
-	expiresToo := lyon.ExpiresAt != nil && lyon.ExpiresAt.UnixMilli() == rome.ExpiresAt.UnixMilli()
-	if !expiresToo || rome.Returning != nil || strings.Contains(string(lyon.Metadata), "suspended") {
-		t.Errorf("the response is %+v, and the replaced fact %+v", rome, lyon)
-	}
-	if naples := n.remember(t, replacement("Naples", "rome")); naples.Notes != nil {
-		t.Errorf("a fact that inherits a lifetime has the notes %q", naples.Notes)
-	}
-}
-
-func TestASuspendedFactSurvivesCallsWithoutKeepPermanent(t *testing.T) {
-	n := startNode(t, nil)
-	n.remember(t, `{"id":"lyon","text":"Lyon"}`)
-	const trip = `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`
+	const trip = `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":false}`
 	for range 2 { // the retry names the fact too
 		got := n.remember(t, trip, wire.HeaderIdempotencyKey, "key")
 		if !slices.Equal(got.Returning, []string{"lyon"}) {
@@ -48,17 +33,129 @@ func TestASuspendedFactSurvivesCallsWithoutKeepPermanent(t *testing.T) {
 	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/naples", "")
 	n.wantHistory(t, "Lyon")
 
-	// The fact has returned, so it has no protection left, even against a successor with the same id.
 	n.remember(t, `{"id":"naples","text":"Naples","days":1,"replaces":["lyon"]}`)
-	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/naples", "")
-	n.wantFacts(t, `{}`, "")
+	for range 2 {
+		var got wire.ForgetResult
+		n.want(t, 200, &got, "POST", forgetPath, `{"ids":["naples"]}`, wire.HeaderIdempotencyKey, "forget")
+		if !slices.Equal(got.Kept, []string{"lyon"}) || got.FormerVersions != 0 {
+			t.Errorf("forget returns %+v", got)
+		}
+	}
+	n.wantHistory(t, "Lyon")
+}
+
+// putFact stores a permanent fact that was created a minute ago.
+func (n *node) putFact(t *testing.T, id, text string) {
+	t.Helper()
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/"+id, toJSON(t, map[string]any{
+		"content":    text,
+		"metadata":   map[string]string{"text_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(text)))},
+		"created_at": time.Now().Add(-time.Minute),
+	}))
+}
+
+func TestNoFactInheritsALifetime(t *testing.T) {
+	n := startNode(t, nil)
+	n.putFact(t, "older", "older")
+	n.putFact(t, "former", "former")
+	n.remember(t, `{"id":"waiting","text":"waiting","replaces":["former"]}`)
+	n.remember(t, `{"text":"away","days":7,"replaces":["waiting"]}`)
+	n.remember(t, `{"text":"temporary","days":3}`)
+	const refused = 0
+	for _, step := range []struct {
+		text        string
+		storedFirst bool
+		days        float64
+		want        int
+	}{
+		{text: "new", want: refused},
+		{text: "new", days: 99_999, want: forGood},
+		{text: "corrected", storedFirst: true, want: refused},
+		{text: "corrected again", storedFirst: true, days: 2, want: 2},
+		{text: "temporary", want: 3},
+		{text: "older", want: forGood},
+		{text: "waiting", want: forGood},
+		{text: "former", want: forGood},
+	} {
+		trip := n.remember(t, toJSON(t, wire.RememberInput{Text: fmt.Sprint("trip", step), Days: 7})).ID
+		if step.storedFirst {
+			n.remember(t, toJSON(t, wire.RememberInput{Text: step.text}))
+		}
+		body := toJSON(t, wire.RememberInput{Text: step.text, Days: step.days, Replaces: []string{trip}})
+		if step.want == refused {
+			got := n.want(t, 422, nil, "POST", rememberPath, body).problem(t)
+			if got.Field != "days" || got.Outcome != "not_applied" || !strings.Contains(got.Detail, "days 99999") {
+				t.Errorf("remember %s: %+v", body, got)
+			}
+		} else if got := lifetimeOf(wire.Fact{ExpiresAt: n.remember(t, body).ExpiresAt}); got != step.want {
+			t.Errorf("remember %s: the fact lives for %d days, want %d", body, got, step.want)
+		}
+	}
+}
+
+// The first call lacks the days, so it has replaced the home for good.
+func TestAFactThatBecomesTemporarySuspendsWhatItHasReplaced(t *testing.T) {
+	n := startNode(t, nil)
+	n.putFact(t, "office", "Office")
+	n.putFact(t, "place", "Porto")
+	n.remember(t, `{"id":"place","text":"Lyon","replaces":["place"]}`)
+	n.remember(t, `{"text":"Another fact lets the clock advance."}`)
+	n.remember(t, `{"id":"place","text":"Rome","replaces":["place"]}`)
+	n.remember(t, `{"id":"desk","text":"Desk","replaces":["office"]}`)
+	n.remember(t, `{"text":"Rome","replaces":["desk"]}`)
+	n.remember(t, `{"id":"place","text":"Rome","days":7}`)
+	n.want(t, 200, nil, "POST", forgetPath, `{"ids":["place"]}`)
+	n.wantHistory(t, "Another fact lets the clock advance.", "Desk", "Lyon", "Office>Desk")
+}
+
+func TestATripUnderTheSameIDKeepsTheHistory(t *testing.T) {
+	n := startNode(t, nil)
+	n.remember(t, `{"id":"place","text":"Porto"}`)
+	n.remember(t, `{"id":"place","text":"Lyon","replaces":["place"]}`)
+	const trip = `{"id":"place","text":"Rome","replaces":["place"],"days":7}`
+	n.remember(t, trip)
+	n.want(t, 200, nil, "POST", forgetPath, `{"ids":["place"]}`)
+	n.wantHistory(t, "Lyon", "Porto>Lyon")
+
+	// This history can't be moved atomically.
+	n.remember(t, `{"id":"place","text":"Graz"}`)
+	n.putLinked(t, 0, snippet.MaxBatch, "earlier", func(int) string { return "place" })
+	if got := n.want(t, 422, nil, "POST", rememberPath, trip).problem(t); !strings.Contains(got.Detail, "without id") {
+		t.Errorf("the refusal is %+v", got)
+	}
+	n.remember(t, `{"text":"Rome","replaces":["place"],"days":7}`)
+	if got, want := n.permanentDocuments(t), 3+snippet.MaxBatch; got != want {
+		t.Errorf("%d documents are permanent, want %d", got, want)
+	}
+}
+
+func TestRecallAndSimilarShowWhatWillReturn(t *testing.T) {
+	n := startNode(t, nil)
+	n.remember(t, `{"id":"faro","text":"Ben lives in Faro."}`)
+	n.remember(t, `{"id":"lyon","text":"Ben lives in Lyon.","replaces":["faro"]}`)
+	n.remember(t, `{"text":"Ben is in Oslo.","days":5,"replaces":["lyon"]}`)
+	for body, want := range map[string]string{
+		`{}`:                   "Ben lives in Lyon.",
+		`{"text":"Faro"}`:      "Ben lives in Lyon.",
+		`{"max_text_bytes":3}`: "Ben",
+	} {
+		var out wire.RecallResult
+		n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
+		if len(out.Facts) != 1 || !slices.Equal(out.Facts[0].WillReturn, []wire.Returning{{ID: "lyon", Text: want}}) {
+			t.Errorf("recall %s: %+v", body, out.Facts)
+		}
+	}
+	similar := n.remember(t, `{"text":"Ben has moved to Graz."}`).Similar
+	if len(similar) != 1 || len(similar[0].WillReturn) != 1 || similar[0].WillReturn[0].ID != "lyon" {
+		t.Errorf("similar is %+v", similar)
+	}
 }
 
 // An extension changes only the trip, so the stored result doesn't have the suspended fact.
 func TestTheRetryOfAnExtensionNamesTheReturningFact(t *testing.T) {
 	n := startNode(t, nil)
 	n.remember(t, `{"id":"lyon","text":"Lyon"}`)
-	n.remember(t, `{"text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`)
+	n.remember(t, `{"text":"Rome","days":7,"replaces":["lyon"]}`)
 	for range 2 {
 		got := n.remember(t, `{"text":"Rome","days":10}`, wire.HeaderIdempotencyKey, "key")
 		if !slices.Equal(got.Returning, []string{"lyon"}) {
@@ -70,7 +167,7 @@ func TestTheRetryOfAnExtensionNamesTheReturningFact(t *testing.T) {
 // forGood is the lifetime of a permanent fact in a tripModel.
 const forGood = math.MaxInt
 
-// tripModel is what a user expects of calls with keep_permanent. It knows facts by their texts, and nothing of links.
+// tripModel is what a user expects of temporary facts. It knows facts by their texts, and nothing of links.
 type tripModel struct {
 	t      *testing.T
 	n      *node
@@ -135,7 +232,6 @@ func (m *tripModel) ids(texts []string) (ids []string) {
 
 // remember makes a call whose effect the model already has, and checks which facts the response expects back.
 func (m *tripModel) remember(in wire.RememberInput) {
-	in.KeepPermanent = true
 	body := toJSON(m.t, in)
 	m.calls = append(m.calls, body)
 	out := m.n.remember(m.t, body)
@@ -170,6 +266,10 @@ func (m *tripModel) create() {
 	if days == 0 {
 		for _, old := range replaced {
 			days = max(days, m.days[old])
+		}
+		if days > 0 && days != forGood {
+			m.n.want(m.t, 422, nil, "POST", rememberPath, toJSON(m.t, in))
+			in.Days = float64(days)
 		}
 	}
 	if days == 0 || days == 99_999 {
@@ -227,10 +327,9 @@ func (m *tripModel) forget() {
 	for _, text := range m.some(1, append(m.current(), m.suspended()...)) {
 		m.calls = append(m.calls, "forget "+text)
 		m.n.want(m.t, 200, nil, "POST", forgetPath, toJSON(m.t, wire.ForgetInput{IDs: m.ids([]string{text})}))
-		for _, gone := range append(m.waitingFor(text), text) {
-			delete(m.waitsFor, gone)
-			delete(m.days, gone)
-		}
+		m.bringBack(m.waitingFor(text))
+		delete(m.waitsFor, text)
+		delete(m.days, text)
 	}
 }
 
@@ -285,18 +384,14 @@ func (m *tripModel) check() {
 	}
 }
 
-// The first call restores the fact, and its notes advise the second. That is no correction in two calls, whose fact
-// would inherit a lifetime, even though the restored fact is only a minute old.
+// The first call restores the fact, and its notes advise the second. That is no correction in two calls, which
+// would need days, even though the restored fact is only a minute old.
 func TestAFactThatIsRestoredInTwoCallsStaysPermanent(t *testing.T) {
 	n := startNode(t, nil)
-	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/lyon", toJSON(t, map[string]any{
-		"content":    "Lyon",
-		"metadata":   map[string]string{"text_sha256": fmt.Sprintf("%x", sha256.Sum256([]byte("Lyon")))},
-		"created_at": time.Now().Add(-time.Minute),
-	}))
-	n.remember(t, `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"],"keep_permanent":true}`)
+	n.putFact(t, "lyon", "Lyon")
+	n.remember(t, `{"id":"rome","text":"Rome","days":7,"replaces":["lyon"]}`)
 	n.remember(t, `{"text":"Lyon"}`)
-	got := n.remember(t, `{"text":"Lyon","replaces":["rome"],"keep_permanent":true}`)
+	got := n.remember(t, `{"text":"Lyon","replaces":["rome"]}`)
 	if got.ID != "lyon" || got.ExpiresAt != nil {
 		t.Errorf("the response is %+v", got)
 	}

@@ -83,7 +83,7 @@ func TestTheLargestFactCanBeReplaced(t *testing.T) {
 	remember(200, `{"id":"a","text":"Second.","replaces":["a"]}`)
 	longestID := strings.Repeat(`"`, snippet.MaxIDBytes)
 	remember(200, fmt.Sprintf(`{"id":%q,"text":"Third.","replaces":["a"],"days":1}`, longestID))
-	remember(422, fmt.Sprintf(`{"text":"It inherits too much.","replaces":[%q],"tags":["t"]}`, longestID))
+	remember(422, fmt.Sprintf(`{"text":"It inherits too much.","replaces":[%q],"tags":["t"],"days":1}`, longestID))
 }
 
 func TestQdrantTakesTheLargestPayload(t *testing.T) {

@@ -17,7 +17,7 @@ func (c *Client) Remember(
 	ctx context.Context, coll string, in wire.RememberInput, opts ...WriteOption,
 ) (*wire.RememberResult, Meta, error) {
 	route := path("collections", coll, "remember")
-	in.KeepPermanent = in.KeepPermanent && len(in.Replaces) > 0
+	in.KeepPermanent = len(in.Replaces) > 0 // a node of the last release keeps permanent facts only if asked to
 	return postDivisible[wire.RememberResult](ctx, c, route, in, opts)
 }
 
@@ -57,8 +57,8 @@ func (c *Client) Recall(
 	return call[wire.RecallResult](ctx, c, r)
 }
 
-// Forget deletes current facts together with their former versions. If an id names a former version, Forget deletes
-// only that version.
+// Forget deletes current facts together with their former versions. The facts that were waiting for a temporary one are
+// current again. If an id names a former version, Forget deletes only that version.
 func (c *Client) Forget(
 	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
 ) (*wire.ForgetResult, Meta, error) {

@@ -11,7 +11,8 @@ type RememberInput struct {
 	// current again.
 	Text string `json:"text"`
 	// Replaces has the ids of up to 500 facts that the text makes outdated. They stay as former versions. The new fact
-	// inherits their tags, metadata fields and expiry, except where the request gives its own.
+	// inherits their tags and metadata fields, except where the request gives its own. If it expires, those that don't
+	// are then current again.
 	Replaces []string `json:"replaces,omitempty"`
 	// Owner is the owner of the new fact and of the replaced facts. With a token for one owner, it defaults to that
 	// owner.
@@ -20,11 +21,11 @@ type RememberInput struct {
 	// Tags are added to the metadata field tags.
 	Tags     []string        `json:"tags,omitempty"`
 	Metadata json.RawMessage `json:"metadata,omitempty"`
-	// Days is the fact's lifetime in days; above 36,500 the fact never expires. If days is absent, the fact inherits
-	// the latest expiry of the replaced facts, or never expires if it replaces none.
+	// Days is the fact's lifetime in days; above 36,500 the fact never expires. If days is absent, a new fact
+	// never expires. A request that replaces only facts that expire needs days.
 	Days float64 `json:"days,omitempty"`
-	// KeepPermanent protects the facts in replaces that have no expiry. If the new fact expires, they are then current
-	// again. By default, they expire with it.
+	// KeepPermanent is ignored, because permanent facts are always kept. The clients send it with replaces, for nodes
+	// that need it.
 	KeepPermanent bool `json:"keep_permanent,omitempty"`
 	// ID is an id of your choice. An existing document with this id is overwritten. Its text is kept as a former
 	// version only if replaces has the id too.
@@ -42,8 +43,7 @@ type RememberResult struct {
 	ExpiresAt *Time  `json:"expires_at,omitempty"`
 	// Replaced has the ids from the request's replaces that are now former versions of this fact.
 	Replaced []string `json:"replaced,omitempty"`
-	// Returning has the ids of the permanent facts that will be current again when this fact expires. See the request's
-	// keep_permanent.
+	// Returning has the ids of the permanent facts that will be current again when this fact expires.
 	Returning []string `json:"returning,omitempty"`
 	// Inherited is the metadata that the fact has inherited from the replaced facts.
 	Inherited json.RawMessage `json:"inherited,omitempty"`
@@ -160,16 +160,25 @@ type Fact struct {
 	// CurrentID is, for a former version, the id of the current version. It is absent if the links lead to no current
 	// fact.
 	CurrentID string `json:"current_id,omitempty"`
+	// WillReturn has the facts, and the other replaced documents, that are current again when this fact expires.
+	WillReturn []Returning `json:"will_return,omitempty"`
 	// Before has the snippets that precede text, in the document's order, if the request has asked for neighbors.
 	Before []Neighbor `json:"before,omitempty"`
 	// After has the snippets that follow text, in the document's order, if the request has asked for neighbors.
 	After []Neighbor `json:"after,omitempty"`
 }
 
+// Returning is a replaced fact that waits for a temporary one to expire. Both have the same owner.
+type Returning struct {
+	ID string `json:"id"`
+	// Text is the first snippet.
+	Text string `json:"text"`
+}
+
 // ForgetInput is the body of POST /v1/collections/{c}/forget.
 type ForgetInput struct {
 	// IDs has 1 to 1,000 ids. A current fact is deleted together with its former versions. The id of a former version
-	// deletes only that version, unless keep_permanent has suspended it: then its own former versions are deleted too.
+	// deletes only that version, unless it waits for a temporary fact: then its own former versions are deleted too.
 	IDs []string `json:"ids"`
 	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner. A node refuses null.
 	Owner OwnerCondition `json:"owner,omitempty"`
@@ -180,8 +189,8 @@ type ForgetResult struct {
 	Forgotten []string `json:"forgotten"`
 	// FormerVersions is how many former versions were deleted in addition to the documents in forgotten.
 	FormerVersions int `json:"former_versions,omitempty"`
-	// Kept has the ids of former versions that weren't deleted, because remember didn't write their text. They are
-	// current again.
+	// Kept has the ids of former versions that weren't deleted, because they were waiting for a temporary fact, or
+	// remember didn't write their text. They are current again.
 	Kept     []string `json:"kept,omitempty"`
 	NotFound []string `json:"not_found,omitempty"`
 	// Notes say what else has happened, for a person or a language model.

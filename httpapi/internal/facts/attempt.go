@@ -5,15 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
-
-// An agent often corrects a memory in two calls. The first stores the new text, and its response lists similar
-// memories. The second follows at once, and repeats the text with the outdated memory's id in replaces.
-// secondCallWindow is how long after a memory's creation a call with replaces counts as such a second call.
-const secondCallWindow = 10 * time.Minute
 
 // rememberCall is a call of Remember.
 type rememberCall struct {
@@ -45,8 +39,6 @@ type version struct {
 	saidAgain bool
 	// keepsLifetime is set if stored expires later than the call asks for. expires is then the expiry of stored.
 	keepsLifetime bool
-	// inheritsLifetime is set if stored was permanent, and now gets the expiry of the replaced memories.
-	inheritsLifetime bool
 	// returnsEarly is set if stored is a suspended fact, which is restored with its own lifetime.
 	returnsEarly bool
 	// namesake is an owner's memory with the same id, which the call can't overwrite without naming that owner.
@@ -83,16 +75,18 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 		v.keepsLifetime = r.in.Days > 0 && outlives(v.stored.ExpiresAt, v.expires)
 		v.expires = v.stored.ExpiresAt
 	}
+	if r.in.Days == 0 && v.needsDays(replaced) {
+		return nil, refuse(wire.CodeInvalidField, "days",
+			"nothing was stored, because %q expires %s. Say how long the new text is true: "+
+				"call again with days, or with days 99999 to keep it for good",
+			replaced[0].ID, shownExpiry(replaced[0].ExpiresAt))
+	}
 	var overruled []string
 	v.fields, overruled = v.fields.merge(inherited)
 
 	out := &wire.RememberResult{ID: v.id, ExpiresAt: v.expires, Inherited: inherited.without(overruled...).optional()}
 	if err := r.describe(ctx, v, out); err != nil {
 		return nil, err
-	}
-	if r.in.KeepPermanent && r.inheritsLifetime(v) {
-		r.notes.add("it has inherited the lifetime of the replaced memory, and expires %s; "+
-			"if it is true for good, repeat this call with days 99999", shownExpiry(v.expires))
 	}
 	if len(disputed) > 0 {
 		r.notes.add("the replaced memories differ in the metadata %q, so that was not passed on", disputed)
@@ -161,7 +155,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 		}
 		replaced = append(replaced, *old)
 	}
-	v.expires = expiry(&r.in, replaced, r.m.store.LifetimeStart())
+	v.expires = expiry(r.in.Days, r.m.store.LifetimeStart())
 	v.stored = withID(named, r.in.ID)
 	if v.stored == nil && r.collisions[r.in.ID] { // the id is taken by a document that this owner can't see
 		return nil, refuse(wire.CodeOwnerConflict, "id",
@@ -177,7 +171,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 
 // identify chooses v's id if the call gives none. Usually that is a new id. If the text is already stored (see
 // duplicates.go), v takes the duplicate's id, and adds the call's tags and metadata to the duplicate's. Repeating a
-// current memory doesn't shorten its lifetime, except in the second call of a correction (see secondCallWindow).
+// current memory doesn't shorten its lifetime, unless the call must say how long it lasts (see needsDays).
 func (r *rememberCall) identify(ctx context.Context, v *version, replaced []document, inherited fields) error {
 	access, err := r.m.store.Access(ctx)
 	if err != nil {
@@ -206,47 +200,39 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 		v.expires = known.ExpiresAt
 		return nil
 	}
-	if known.former { // a restored version gets its lifetime as a new memory does
-		isItself := func(d document) bool { return d.ID == known.ID }
-		v.expires = expiry(&r.in, slices.DeleteFunc(slices.Clone(replaced), isItself), r.m.store.LifetimeStart())
-		return nil
-	}
-	onlyAddsLinks := len(replaced) > 0 && r.in.Days == 0
-	if onlyAddsLinks && v.expires != nil {
-		v.inheritsLifetime, err = r.isFromFirstCall(ctx, known, replaced)
-		if err != nil || v.inheritsLifetime {
-			return err
+	switch {
+	case v.needsDays(replaced): // the call's days hold, even if a first call has stored the text for good
+	case r.in.Days == 0 && allExpire(replaced):
+		v.expires = ownExpiry(known)
+	case known.former: // a restored version gets its lifetime as a new memory does
+	default:
+		v.keepsLifetime = outlives(known.ExpiresAt, v.expires)
+		if v.keepsLifetime || len(replaced) > 0 && r.in.Days == 0 {
+			v.expires = known.ExpiresAt
 		}
-	}
-	v.keepsLifetime = outlives(known.ExpiresAt, v.expires)
-	if v.keepsLifetime || onlyAddsLinks {
-		v.expires = known.ExpiresAt
 	}
 	return nil
 }
 
-// isFromFirstCall reports whether known seems to come from the first call of a correction (see secondCallWindow): it is
-// new, permanent, and has replaced nothing yet. Only such a memory may inherit an expiry. Any other permanent memory
-// may be meant to stay.
-func (r *rememberCall) isFromFirstCall(ctx context.Context, known *document, replaced []document) (bool, error) {
-	if known.ExpiresAt != nil || r.m.store.LifetimeStart().Sub(known.CreatedAt.Time) > secondCallWindow {
-		return false, nil
-	}
-	// A correction is newer than what it corrects. An older fact is coming back, as the home does after a trip.
-	isNewer := func(old document) bool { return old.CreatedAt.After(known.CreatedAt.Time) }
-	if r.in.KeepPermanent && slices.ContainsFunc(replaced, isNewer) {
-		return false, nil
-	}
-	older, err := r.m.predecessors(ctx, []document{*known}, nil)
-	return len(older) == 0, err
+// allExpire reports whether the replaced memories are temporary, and not all of them are former versions.
+func allExpire(replaced []document) bool {
+	isPermanent := func(d document) bool { return d.ExpiresAt == nil }
+	isCurrent := func(d document) bool { return !d.former }
+	return !slices.ContainsFunc(replaced, isPermanent) && slices.ContainsFunc(replaced, isCurrent)
 }
 
-// inheritsLifetime reports whether v expires only because the replaced memories would have.
-func (r *rememberCall) inheritsLifetime(v *version) bool {
-	if r.in.Days > 0 || v.expires == nil || v.returnsEarly {
+// needsDays reports whether only the caller can know how long v lasts. What replaces a trip may be its next stop, or a
+// move for good. A stored text has a lifetime already, unless it is permanent and newer than what it replaces: an agent
+// often stores a correction without days, and adds replaces in a second call.
+func (v *version) needsDays(replaced []document) bool {
+	if !allExpire(replaced) || v.returnsEarly {
 		return false
 	}
-	return !v.saidAgain || v.stored.isOwnVersion() || v.inheritsLifetime
+	if !v.saidAgain {
+		return true
+	}
+	isNewer := func(old document) bool { return old.CreatedAt.After(v.stored.CreatedAt.Time) }
+	return v.stored.remembered && ownExpiry(v.stored) == nil && !slices.ContainsFunc(replaced, isNewer)
 }
 
 // describe sets the status in out, and adds notes that tell the caller how writing v changes the stored memory.
@@ -270,10 +256,6 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 	case !v.stored.former:
 		out.Status = statusKnown
 		r.notes.add("this text was already remembered, so it was not stored again")
-		if v.inheritsLifetime && !r.in.KeepPermanent { // with that option, write adds a note for every inheritance
-			r.notes.add("it expires when the replaced memory would have; " +
-				"to keep it for good, send it again without replaces")
-		}
 	default:
 		out.Status = statusRestored
 		if own := ownExpiry(v.stored); own != nil && v.expires == nil {
@@ -281,12 +263,8 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 		}
 	}
 	if v.keepsLifetime {
-		arguments := "its id, its tags and metadata, and days"
-		if r.in.KeepPermanent { // without replaces, the replaced memories would expire too
-			arguments = "its id, its tags and metadata, days, and the same replaces"
-		}
-		r.notes.add("it keeps its own, longer lifetime, and expires %s; to shorten that, send it again with %s",
-			shownExpiry(v.expires), arguments)
+		r.notes.add("it keeps its own, longer lifetime, and expires %s; "+
+			"to shorten that, send it again with its id, its tags and metadata, and days", shownExpiry(v.expires))
 	}
 	if r.in.Title != "" && r.in.Title != v.title {
 		r.notes.add("it keeps its title %q", v.title)
@@ -300,9 +278,6 @@ func (r *rememberCall) describe(ctx context.Context, v *version, out *wire.Remem
 	}
 	r.notes.add("it had been replaced by %q, and now both are current; "+
 		"if that one is outdated, call remember again with its id in replaces", current.ID)
-	if current.ExpiresAt != nil { // it may have inherited that lifetime from a wrong replacement
-		r.notes.add("that one expires %s; to keep it for good, remember its text again", shownExpiry(current.ExpiresAt))
-	}
 	return nil
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Forget deletes facts by id. A current fact is deleted together with its former versions. The id of a former version
-// deletes only that version, unless it is a suspended fact. If an ordinary document deletion has already removed a
-// fact, its id deletes the former versions that were left behind.
+// Forget deletes facts by id. A current fact is deleted together with its former versions, but the suspended facts that
+// wait for it are current again. The id of a former version deletes only that version, unless it is a suspended fact.
+// If an ordinary deletion has already removed a fact, its id deletes the former versions that were left behind.
 func Forget(ctx context.Context, s Store, in wire.ForgetInput) (*wire.ForgetResult, error) {
 	ids, err := distinctIDs("ids", in.IDs, snippet.MaxPage)
 	if err != nil {
@@ -70,8 +70,8 @@ func (m *memory) forget(ctx context.Context, owner *wire.Owner, ids []string) (*
 		}
 	}
 	if len(out.Kept) > 0 {
-		remarks.add("the replaced documents %q have a text that remember didn't write, so they were kept, "+
-			"and are current again; to delete one, pass its id", out.Kept)
+		remarks.add("the replaced memories %q were waiting to return, or have a text that remember didn't write, "+
+			"so they were kept, and are current again; to delete one, pass its id", out.Kept)
 	}
 	if len(expiring) > 0 {
 		remarks.add("of those, %q will still expire", expiring)
@@ -125,7 +125,9 @@ func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d de
 	// A suspended fact counts as current, because its history would otherwise outlive the temporary successor.
 	isPast := func(d document) bool { return d.former && !d.isSuspended() }
 	current := slices.DeleteFunc(slices.Clone(named), isPast)
-	history, err := m.formerVersions(ctx, slices.Concat(current, gone), func(*document) bool { return true })
+	// A suspended fact that isn't named is released, and keeps its own history.
+	goesWithSuccessor := func(d *document) bool { return !d.isSuspended() }
+	history, err := m.formerVersions(ctx, slices.Concat(current, gone), goesWithSuccessor)
 	if err != nil {
 		return d, err
 	}
@@ -144,7 +146,7 @@ func (m *memory) planDeletion(ctx context.Context, named, gone []document) (d de
 	for _, doc := range history {
 		switch {
 		case findDocument(named, doc.ID, doc.Owner) != nil:
-		case doc.isOwnVersion():
+		case doc.isOwnVersion() && goesWithSuccessor(&doc):
 			d.deleted = append(d.deleted, doc)
 			d.plan.history = append(d.plan.history, conditional(wire.OpDeleteDoc, &doc))
 		default:

@@ -189,14 +189,14 @@ func (r *rememberCall) sortOut(
 			if err := checkReplaceable(&old, &r.notes); err != nil {
 				return rep, err
 			}
-			if !old.former && r.protects(v, &old) {
+			if !old.former && v.suspends(&old) {
 				rep.suspended = append(rep.suspended, old)
 			} else {
 				rep.linked = append(rep.linked, old)
 			}
 		case current == v.id:
 			// v has already replaced old, but may get its lifetime only now.
-			if old.link == v.id && r.keepsText(v) && r.protects(v, &old) {
+			if old.link == v.id && r.keepsText(v) && v.suspends(&old) {
 				rep.suspended = append(rep.suspended, old)
 			}
 		case slices.Contains(r.in.Replaces, current):
@@ -213,7 +213,10 @@ func (r *rememberCall) sortOut(
 		}
 		out.Replaced = append(out.Replaced, old.ID)
 	}
-	return rep, nil
+	earlier, err := r.replacedForGood(ctx, v)
+	isNamed := func(d document) bool { return withID(rep.suspended, d.ID) != nil }
+	rep.suspended = append(rep.suspended, slices.DeleteFunc(earlier, isNamed)...)
+	return rep, err
 }
 
 // link returns the operations that make the replaced memories former versions of v, and describes them in out.
@@ -225,9 +228,10 @@ func (r *rememberCall) link(
 		return plan{}, err
 	}
 	var ops []wire.Operation
+	var moved []document
 	shortened := false
 	if rep.copied {
-		ops, shortened, err = r.copyToHistory(ctx, v, out)
+		ops, moved, shortened, err = r.copyToHistory(ctx, v, out)
 		if err != nil {
 			return plan{}, err
 		}
@@ -258,7 +262,7 @@ func (r *rememberCall) link(
 			"if one of them will never be true again, forget its id")
 	}
 
-	older, err := r.expireHistory(ctx, v, rep.linked, slices.Concat(rep.suspended, waiting))
+	older, err := r.expireHistory(ctx, v, rep.linked, slices.Concat(rep.suspended, waiting, moved))
 	if err != nil {
 		return plan{}, err
 	}
@@ -269,7 +273,7 @@ func (r *rememberCall) link(
 	if err != nil {
 		return plan{}, err
 	}
-	changed := slices.Concat(rep.linked, rep.suspended, waiting)
+	changed := slices.Concat(rep.linked, rep.suspended, waiting, moved)
 	unlinked, err := r.unlinkNotes(ctx, v, changed)
 	if err != nil {
 		return plan{}, err
@@ -282,31 +286,34 @@ func (r *rememberCall) link(
 }
 
 // copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
-// for a call that has the same id in id and in replaces. shortened is set if the copy gets an earlier expiry.
+// for a call that has the same id in id and in replaces. moved has the former versions that a suspended copy takes
+// along. shortened is set if the copy gets an earlier expiry.
 func (r *rememberCall) copyToHistory(
 	ctx context.Context, v *version, out *wire.RememberResult,
-) (ops []wire.Operation, shortened bool, _ error) {
+) (ops []wire.Operation, moved []document, shortened bool, _ error) {
 	old := v.stored
 	texts, err := r.m.texts(ctx, old, old.SnippetCount)
 	if err != nil {
-		return nil, false, err
+		return nil, nil, false, err
 	}
 	id := uuid.NewString()
 	isCurrentOrReturning := !old.former || old.isSuspended()
-	suspended := isCurrentOrReturning && r.protects(v, old)
+	suspended := isCurrentOrReturning && v.suspends(old)
 	shortened = !suspended && outlives(old.ExpiresAt, v.expires)
 	expiry := old.ExpiresAt
 	if shortened {
 		expiry = v.expires
 	}
 	link := fields{replacedByField: v.id, replacedTextField: markUntil(v.id, old, expiry)}
-	var moved []wire.Operation
 	if suspended {
 		link[replacedTextField] = markSuspended(v.id, old)
 		out.Returning = append(out.Returning, id)
-		moved, err = r.moveNotes(ctx, old, id)
+		moved, err = r.historyToMove(ctx, old)
 		if err != nil {
-			return nil, false, err
+			return nil, nil, false, err
+		}
+		for _, doc := range moved {
+			ops = append(ops, linkTo(id, &doc))
 		}
 	}
 	metadata, _ := link.merge(userFields(old).without(originFields...))
@@ -319,7 +326,7 @@ func (r *rememberCall) copyToHistory(
 	// time of the replacement, as for any other former version.
 	hash := encode(fields{hashField: old.hash}) // so that the copy is forgotten with its successor
 	mark := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
-	return append([]wire.Operation{put, mark}, moved...), shortened, nil
+	return append([]wire.Operation{put, mark}, ops...), moved, shortened, nil
 }
 
 // checkReplaceable returns an error if old is a chat or a file (see isRecord). A long remembered text is about one

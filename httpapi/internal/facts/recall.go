@@ -67,7 +67,7 @@ func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallRe
 	if err != nil {
 		return nil, err
 	}
-	return r.out, nil
+	return r.out, r.m.addReturning(ctx, r.out.Facts, r.truncated)
 }
 
 func (r *recallCall) isFull() bool { return len(r.out.Facts) >= r.limit || r.bytes >= maxResultBytes }
@@ -114,6 +114,9 @@ func Size(f *wire.Fact) int {
 	bytes := len(f.Text) + len(f.Metadata)
 	for _, neighbor := range slices.Concat(f.Before, f.After) {
 		bytes += len(neighbor.Content)
+	}
+	for _, waiting := range f.WillReturn {
+		bytes += len(waiting.Text)
 	}
 	return bytes
 }

@@ -101,20 +101,10 @@ func givenFields(in *wire.RememberInput, remarks *notes) fields {
 	return f.without(reservedFields...)
 }
 
-// expiry returns when the new memory expires, or nil for never. If the call gives no days, the memory inherits the
-// latest expiry among the replaced memories.
-func expiry(in *wire.RememberInput, replaced []document, now time.Time) *wire.Time {
-	switch {
-	case in.Days > maxDays:
-		return nil
-	case in.Days > 0:
-		return &wire.Time{Time: now.Add(time.Duration(in.Days * float64(24*time.Hour)))}
-	case len(replaced) == 0:
+// expiry returns when a memory with this lifetime expires, or nil for never.
+func expiry(days float64, now time.Time) *wire.Time {
+	if days == 0 || days > maxDays {
 		return nil
 	}
-	last := replaced[0].ExpiresAt
-	for _, old := range replaced {
-		last = later(last, old.ExpiresAt)
-	}
-	return last
+	return &wire.Time{Time: now.Add(time.Duration(days * float64(24*time.Hour)))}
 }

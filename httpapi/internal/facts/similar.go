@@ -42,7 +42,12 @@ func AddSimilar(ctx context.Context, s Store, text string, out *wire.RememberRes
 	m := newMemory(s)
 	m.maxLinks = similarLinks
 	m.maxFollowed = similarFollowed
-	if err := m.similar(ctx, text, out); err != nil {
+	err := m.similar(ctx, text, out)
+	if err == nil {
+		m.followed = 0 // the search may have used up the links
+		err = m.addReturning(ctx, out.Similar, func(text string) string { return text })
+	}
+	if err != nil {
 		out.Notes = append(out.Notes, "it is stored, but the search for similar memories has failed: "+explain(err))
 	}
 }

@@ -2,20 +2,28 @@ package facts
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// With KeepPermanent, a permanent fact that a temporary one replaces is "suspended". It is a former version, but it and
-// its own history keep their lifetimes. Like a note (see mark.go), it is current again when its successor is gone.
-// Unlike a note, it is forgotten with its successor, because "forget where I am" must not reveal where I was.
+// A permanent fact that a temporary one replaces is "suspended". It is a former version, but it and its own history
+// keep their lifetimes. Like a note (see mark.go), it is current again when its successor is gone.
 //
 // A suspended fact links directly to the current version. Every call that replaces that version, or changes its
-// lifetime, therefore finds the fact with one query, and decides its fate, whether the call has KeepPermanent or not.
+// lifetime, therefore finds the fact with one query, and decides its fate.
+
+// maxIndirectNotes is how many of an owner's replaced notes addReturning checks for an indirect link to a fact.
+const maxIndirectNotes = 100
 
 // onlySuspended is the filter for the documents that may be suspended facts.
 var onlySuspended = encode(fields{replacedTextField + "." + suspendedByField: fields{"$exists": true}})
+
+// waitsForSuccessor is the filter for the documents that may be suspended facts or replaced notes.
+var waitsForSuccessor = encode(fields{"$or": []json.RawMessage{onlySuspended, replacedNotes}})
 
 // isSuspended reports whether an inspected document is a suspended fact.
 func (d *document) isSuspended() bool { return d.isOwnVersion() && d.needsSuccessor }
@@ -30,9 +38,31 @@ func markSuspended(successor string, doc *document) fields {
 	return fields{"sha256": doc.hash, "by": successor, suspendedByField: successor}
 }
 
-// protects reports whether the call keeps old from expiring with v.
-func (r *rememberCall) protects(v *version, old *document) bool {
-	return r.in.KeepPermanent && v.expires != nil && old.remembered && old.ExpiresAt == nil
+// suspends reports whether v suspends old if it replaces it.
+func (v *version) suspends(old *document) bool {
+	return v.expires != nil && old.remembered && old.ExpiresAt == nil
+}
+
+// replacedForGood returns the permanent facts that v has replaced earlier, if the call only makes v temporary. They
+// must be suspended now, as if v had been temporary from the start.
+func (r *rememberCall) replacedForGood(ctx context.Context, v *version) ([]document, error) {
+	becomesTemporary := r.keepsText(v) && !v.stored.former && v.stored.ExpiresAt == nil && v.expires != nil
+	if !becomesTemporary {
+		return nil, nil
+	}
+	older, err := r.m.predecessors(ctx, []document{*v.stored}, nil)
+	slices.SortStableFunc(older, func(a, b document) int { return b.UpdatedAt.Compare(a.UpdatedAt.Time) })
+	var facts []document
+	hasCopy := false
+	for _, doc := range older {
+		// All earlier texts of v's id link to that id (see copyToHistory), but v has replaced only the last of them.
+		isCopy := doc.CreatedAt.Equal(v.stored.CreatedAt.Time)
+		if doc.former && v.suspends(&doc) && (!isCopy || !hasCopy) {
+			facts = append(facts, doc)
+		}
+		hasCopy = hasCopy || isCopy
+	}
+	return facts, err
 }
 
 // waitingFor returns the suspended facts that wait for a memory whose history v takes over, except v itself.
@@ -71,17 +101,71 @@ func (r *rememberCall) resettle(v *version, waiting []document, out *wire.Rememb
 	return ops
 }
 
-// moveNotes returns the operations that link the notes in old's history to the suspended copy of old. Otherwise they
-// would be current again, beside that copy, when old's id and its other former versions expire.
-func (r *rememberCall) moveNotes(ctx context.Context, old *document, copyID string) ([]wire.Operation, error) {
-	history, err := r.m.formerVersions(ctx, []document{*old}, func(*document) bool { return true })
-	var ops []wire.Operation
-	for _, doc := range history {
-		if doc.former && !doc.remembered {
-			ops = append(ops, linkTo(copyID, &doc))
+// historyToMove returns the former versions that link to old, whose text is about to be suspended under another id.
+// They must link to that copy, or they would expire with the temporary text.
+func (r *rememberCall) historyToMove(ctx context.Context, old *document) ([]document, error) {
+	moved, err := r.m.predecessors(ctx, []document{*old}, nil)
+	moved = slices.DeleteFunc(moved, func(d document) bool { return !d.former })
+	// A version that an early batch has moved would lose its successor if the commit were refused.
+	const ownOperations = 3 // the put of the new text, and the put and the patch of the copy
+	if ownOperations+len(r.in.Replaces)+len(moved) > snippet.MaxBatch {
+		return nil, refuse(wire.CodeInvalidField, "id",
+			"nothing was stored, because the %d former versions of %q are too many to move to another id; "+
+				"call again with the same replaces, but without id", len(moved), old.ID)
+	}
+	return moved, err
+}
+
+// addReturning sets WillReturn in the temporary facts. shorten is applied to each text.
+func (m *memory) addReturning(ctx context.Context, facts []wire.Fact, shorten func(string) string) error {
+	temporary := map[snippet.Key]*wire.Fact{}
+	var keys []snippet.Key
+	for i, f := range facts {
+		key := keyOf(f.ID, f.Owner)
+		if f.ExpiresAt != nil && f.ReplacedBy == "" && f.Verbatim && temporary[key] == nil {
+			temporary[key] = &facts[i]
+			keys = append(keys, key)
 		}
 	}
-	return ops, err
+	for _, group := range byOwner(keys) {
+		waiting, err := m.mayWaitFor(ctx, group)
+		if err != nil {
+			return err
+		}
+		for _, doc := range waiting {
+			current, err := m.current(ctx, &doc)
+			if err != nil {
+				return err
+			}
+			if current == nil || !doc.former || !doc.needsSuccessor {
+				continue
+			}
+			fact := temporary[current.key()]
+			successor := m.loaded[keyOf(doc.link, doc.Owner)]
+			if fact == nil || !outlives(doc.ExpiresAt, successor.ExpiresAt) {
+				continue
+			}
+			texts, err := m.texts(ctx, &doc, 1)
+			if err != nil {
+				return err
+			}
+			fact.WillReturn = append(fact.WillReturn, wire.Returning{ID: doc.ID, Text: shorten(strings.Join(texts, ""))})
+		}
+	}
+	return nil
+}
+
+// mayWaitFor returns the documents that may be current again when one of an owner's facts expires. These are the
+// suspended facts and the notes that link to such a fact, and the first of the owner's other replaced notes, because a
+// note stays linked to an earlier version that expires at the same time.
+func (m *memory) mayWaitFor(ctx context.Context, facts Query) ([]document, error) {
+	direct, err := m.list(ctx, Query{Owner: facts.Owner, Filter: allOf(linksTo(facts.IDs), waitsForSuccessor)})
+	if err != nil {
+		return nil, err
+	}
+	otherNotes := allOf(replacedNotes, encode(fields{"$not": json.RawMessage(linksTo(facts.IDs))}))
+	notes, _, err := m.page(ctx, Query{Owner: facts.Owner, Filter: otherNotes, Newest: true, Limit: maxIndirectNotes})
+	return ownedBy(facts.Owner, append(direct, notes...)), err
 }
 
 // suspendedBy returns the id in a document's suspendedByField, or "".

@@ -61,7 +61,7 @@ func (m *memories) showDeleted(
 	}
 	if len(out.AlsoDeleted) > 0 {
 		out.note("the memories in also_deleted had been replaced by the forgotten ones, and are gone too. " +
-			"If you only meant to take back a wrong or temporary memory, remember each that is still true again, " +
+			"If you only meant to take back a wrong memory, remember each that is still true again, " +
 			"with its tags and metadata; if the user wanted the whole subject forgotten, do nothing")
 	}
 	if slices.ContainsFunc(out.AlsoDeleted, func(deleted foundMemory) bool { return deleted.Partial }) {

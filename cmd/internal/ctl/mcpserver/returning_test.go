@@ -43,6 +43,23 @@ func (a *agent) seesReturning(tool string, arguments toolInput, want ...string) 
 	}
 }
 
+// recallShowsReturning is seesReturning for the node's own list of facts.
+func (m memoryTest) recallShowsReturning(want ...string) {
+	m.t.Helper()
+	var result wire.RecallResult
+	m.request(http.StatusOK, http.MethodPost, m.path("/recall?consistency=linearizable"), toolInput{}, &result)
+	var got []string
+	for _, fact := range result.Facts {
+		for _, waiting := range fact.WillReturn {
+			got = append(got, waiting.Text)
+		}
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		m.t.Errorf("recall shows that %q will return, want %q", got, want)
+	}
+}
+
 // A case of TestPermanentMemoriesSurvive: every tool shows the old home behind the trip, so the agent can forget it.
 func moveDuringATrip(m memoryTest) {
 	a := m.agent()
@@ -76,10 +93,12 @@ func notesWillReturn(m memoryTest) {
 	home := a.replace("Porto", "older")
 	rome := a.stores(toolInput{"text": "Rome", "days": 7, "replaces": []string{home, "lasting", "brief"}})
 	a.seesReturning("search", toolInput{}, "Porto", "lasting")
+	m.recallShowsReturning("Porto", "lasting")
 	a.must("search", toolInput{}, readAdvice)
 
 	// The note stays linked to Rome, which is now a former version.
-	naples := a.replace("Naples", rome)
+	naples := m.replaceFor(6, "Naples", rome).ID
+	m.recallShowsReturning("Porto", "lasting")
 	a.seesReturning("read", toolInput{"id": naples}, "Porto", "lasting")
 	m.expire("brief", rome, naples)
 	a.has("Porto", "lasting", "older>Porto")
@@ -143,6 +162,7 @@ func TestReturningMemoriesStayWithTheirOwner(t *testing.T) {
 		a.seesReturning("remember", toolInput{"text": "Trip", "id": "trip", "days": 7, "replaces": "home"}, text)
 	}
 	everybody.seesReturning("search", toolInput{}, "Ana's", "Ben's", "Nobody's")
+	m.recallShowsReturning("Ana's", "Ben's", "Nobody's")
 	everybody.must("read", toolInput{"id": "trip", "owner": "agent/ben"},
 		`"will_return":[{"id":"home","owner":"agent/ben","text":"Ben's"}]`, `"expires"`, forgetAdvice)
 

@@ -101,12 +101,12 @@ func factsOwnExpiry(m memoryTest) {
 
 	// Undoing a replacement also restores the original expiry. But a former version still doesn't outlive its
 	// successor.
-	oldest := a.remember("E")
+	oldest := m.replaceFor(60, "E").ID
 	month := m.replaceFor(30, "F", oldest).ID
-	other := a.remember("G")
-	want = map[string]time.Time{oldest: m.expiry(month), month: m.expiry(month), other: {}}
-	m.replaceFor(1, "wrong", a.replace("H", month, other))
-	a.stores(toolInput{"text": "H"}, `"restored"`, "!was to expire")
+	other := m.replaceFor(60, "G").ID
+	want = map[string]time.Time{oldest: m.expiry(month), month: m.expiry(month), other: m.expiry(other)}
+	m.replaceFor(1, "wrong", m.replaceFor(90, "H", month, other).ID)
+	a.stores(toolInput{"text": "H", "days": 90}, `"restored"`, "!was to expire")
 	for id, own := range want {
 		if got := m.expiry(id); !got.Equal(own) {
 			m.t.Errorf("after the undo, a former version expires at %v, want %v", got, own)

@@ -126,7 +126,8 @@ func (m *memories) server(o Options) *mcp.Server {
 			`Given the id of a result with "partial": true, it deletes all its passages, so read that first. ` +
 			`Use it when the user asks for it, or when a memory is wrong and nothing replaces it; ` +
 			`to correct one, use remember with replaces. ` +
-			`It doesn't undo a replace, but deletes both memories; ` +
+			`Forgetting a temporary memory brings back those in its "will_return"; to delete them too, add their ids. ` +
+			`Otherwise it doesn't undo a replace, but deletes both memories; ` +
 			`to undo one, first remember the replaced text again. ` +
 			`Forgetting a temporary memory also deletes the one that would return; to end it early, ` +
 			`remember the earlier text again, with the temporary memory's id in replaces. ` +

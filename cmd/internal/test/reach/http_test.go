@@ -24,7 +24,7 @@ var httpBodies = map[string]object{
 	"rememberFact":            {"id": target, "text": "new"},
 	"rememberFact (replaces)": {"id": "successor", "replaces": []string{target}, "text": "new"},
 	"rememberFact (replaces for a day)": {
-		"id": "successor", "replaces": []string{target}, "text": "new", "days": 1, "keep_permanent": true,
+		"id": "successor", "replaces": []string{target}, "text": "new", "days": 1,
 	},
 	"putDocument":     {"content": "new"},
 	"importDocuments": {"id": target, "content": "new"},

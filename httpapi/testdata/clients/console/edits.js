@@ -164,13 +164,13 @@ async function lifetimes(user) {
   const { page, api, go, save, answer, button } = user;
   const name = `${user.prefix}-memory`;
   const path = `/v1/collections/${name}`;
-  const remember = (text, more) => api("POST", `${path}/remember`, { text, keep_permanent: true, ...more });
+  const remember = (text, more) => api("POST", `${path}/remember`, { text, ...more });
   const recall = async () => (await api("POST", `${path}/recall?consistency=linearizable`, {})).facts;
   await asRoot("PUT", path, { ids: "per_owner", embedder: "" });
   const faro = await remember("Ana lives in Faro.");
   const porto = await remember("Ana lives in Porto.", { replaces: [faro.id] });
   const pisa = await remember("Ana is in Pisa.", { replaces: [porto.id], days: 5 });
-  const rome = await remember("Ana is in Rome.", { replaces: [pisa.id], tags: ["trip"] });
+  const rome = await remember("Ana is in Rome.", { replaces: [pisa.id], days: 5, tags: ["trip"] });
 
   // Faro is as permanent as Porto, but only Porto waits for the trip to end.
   const states = {
