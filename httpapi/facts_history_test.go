@@ -125,3 +125,79 @@ func TestAReplacementDoesNotReadTheWholeHistory(t *testing.T) {
 		}
 	}
 }
+
+// putChain stores the versions v0, v1 and so on of a fact about a ticket, of which the last is current.
+func (n *node) putChain(t *testing.T, versions int) {
+	t.Helper()
+	var ops []wire.Operation
+	for i := range versions {
+		text := fmt.Sprint("Ana has ticket ", i)
+		hash := fmt.Sprintf("%x", sha256.Sum256([]byte(text)))
+		metadata := map[string]any{"text_sha256": hash}
+		if next := fmt.Sprint("v", i+1); i < versions-1 {
+			metadata["_snipdb_replaced_by"] = next
+			metadata["_snipdb_replaced_text"] = map[string]string{"sha256": hash, "by": next}
+		}
+		doc := &wire.DocumentInput{Content: wire.Content{text}, Metadata: []byte(toJSON(t, metadata))}
+		ops = append(ops, wire.Operation{Op: wire.OpPutDoc, ID: fmt.Sprint("v", i), Doc: doc})
+	}
+	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":`+toJSON(t, ops)+`}`)
+}
+
+// wantCheapRecalls checks that a list and a broad question return these ids, with few reads.
+func (n *node) wantCheapRecalls(t *testing.T, want ...string) {
+	t.Helper()
+	for _, body := range []string{`{}`, `{"text":"Ana"}`} {
+		var out wire.RecallResult
+		for range 2 { // the first call may look for edited versions
+			n.reads.Store(0)
+			n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
+		}
+		var got []string
+		for _, f := range out.Facts {
+			got = append(got, f.ID)
+		}
+		slices.Sort(got)
+		if reads := n.reads.Load(); !slices.Equal(got, want) || out.More || reads > 300 {
+			t.Errorf("recall %s returns %q with more = %v in %d reads, want %q", body, got, out.More, reads, want)
+		}
+	}
+}
+
+func TestARecallCostsWhatTheCurrentFactsDo(t *testing.T) {
+	const long = "Ana has a dog, which is a longer text than any ticket, and so it ranks last."
+	n := startNode(t, nil)
+	for range 2 { // the node's cache must not outlive the collection
+		n.remember(t, `{"id":"dog","text":"`+long+`"}`)
+		n.remember(t, `{"id":"home","text":"At home, `+long+`"}`)
+		n.remember(t, `{"id":"trip","text":"Away.","days":1,"replaces":["home"]}`)
+		n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/trip", "")
+		n.putChain(t, 1000)
+		n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v500/snippets/0", `{"content":"`+long+`"}`)
+		n.want(t, 200, nil, "POST", "/v1/collections/c/docs/v600/snippets", `{"content":"appended"}`)
+		// The list must pass many newer former versions before it gets to the edited ones.
+		for i := range 50 {
+			n.want(t, 200, nil, "PATCH", fmt.Sprint("/v1/collections/c/docs/v", 700+i), `{"title":"touched"}`)
+		}
+		n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v999")
+
+		n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v900/snippets/0", `{"content":"`+long+`"}`)
+		n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v900", "v999")
+		n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+	}
+}
+
+func TestMoreEditedVersionsThanTheCacheHoldsAreAllCurrent(t *testing.T) {
+	n := startNode(t, nil)
+	n.putChain(t, 900)
+	const edited = maxEditedHashes + 2
+	for i := range edited {
+		path := fmt.Sprint("/v1/collections/c/docs/v", i, "/snippets/0")
+		n.want(t, 200, nil, "PATCH", path, `{"content":"Ana has a text that is longer than those of the tickets."}`)
+	}
+	var out wire.RecallResult
+	n.want(t, 200, &out, "POST", "/v1/collections/c/recall", `{"text":"Ana","limit":100}`)
+	if len(out.Facts) != edited+1 {
+		t.Errorf("recall returns %d facts, want %d", len(out.Facts), edited+1)
+	}
+}

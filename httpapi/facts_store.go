@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -188,6 +189,11 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	if err != nil {
 		return nil, err
 	}
+	narrower, err := snippet.ParseFilter("filter", q.Narrower)
+	if err != nil {
+		return nil, err
+	}
+	list.Filter = list.Filter.Narrowed(narrower)
 	return s.view.Documents(ctx, s.coll.ID, list)
 }
 
@@ -244,11 +250,26 @@ func (s *factStore) Texts(ctx context.Context, doc *wire.Document, n int) iter.S
 		if err == nil && s.forWrite && (stored == nil || stored.Revision != doc.Revision) {
 			err = facts.ErrConflict
 		}
-		for from := 0; err == nil && stored != nil && from < min(n, stored.SnippetCount); {
+		switch {
+		case err != nil:
+			yield("", err)
+		case stored != nil:
+			textsOf(ctx, s.view, s.coll.ID, stored, n)(yield)
+		}
+	}
+}
+
+// textsOf yields the contents of a document's first n snippets.
+func textsOf(
+	ctx context.Context, v feed.SnippetReader, coll uint32, doc *snippet.Document, n int,
+) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		var err error
+		for from := 0; err == nil && from < min(n, doc.SnippetCount); {
 			var piece []snippet.Snippet
-			piece, err = query.Snippets(ctx, s.view, s.coll.ID, stored, from, min(snippetPiece, n-from), false)
+			piece, err = query.Snippets(ctx, v, coll, doc, from, min(snippetPiece, n-from), false)
 			if err == nil && len(piece) == 0 {
-				err = fmt.Errorf("httpapi: snippet %d of document %s is missing", from, stored.Key())
+				err = fmt.Errorf("httpapi: snippet %d of document %s is missing", from, doc.Key())
 			}
 			for i := range piece {
 				if !yield(piece[i].Content, nil) {

@@ -114,10 +114,13 @@ func TestLinksAreFollowedUpToABound(t *testing.T) {
 	next := func(i int) string { return fmt.Sprint(i + 1) }
 	n.putLinked(t, 0, 1, "beyond", next)
 	n.putLinked(t, 1, 2, "reachable", next)
-	n.putLinked(t, 2, 1001, "step", next)
-	n.remember(t, `{"text":"Done.","id":"1001"}`)
+	for from := 2; from < 4001; from += 1000 {
+		n.putLinked(t, from, min(from+1000, 4001), "step", next)
+	}
+	n.remember(t, `{"text":"Done.","id":"4001"}`)
 	n.wantFacts(t, `{"text":"reachable"}`, "Done.")
 	n.wantFacts(t, `{"text":"beyond"}`, "")
+	n.want(t, 412, nil, "POST", rememberPath, replacement("A second current version.", "0"))
 }
 
 func TestRecallOfSnippets(t *testing.T) {

@@ -30,6 +30,7 @@ type service struct {
 	node     operationsNode
 	writer   *write.Writer
 	searcher *query.Searcher
+	edited   editedVersions
 
 	transport *transport.Server
 	sites     *transport.Sites

@@ -286,9 +286,7 @@ func (v *version) lost(keepsText bool) *wire.LostParts {
 	had := userFields(v.stored).without(originFields...)
 	metadata := had.without(v.fields.names()...)
 	if had[tagsField] != nil {
-		kept := asList(v.fields[tagsField])
-		dropped := slices.DeleteFunc(asList(had[tagsField]), func(tag any) bool { return containsValue(kept, tag) })
-		if len(dropped) > 0 {
+		if dropped := missingFrom(asList(v.fields[tagsField]), asList(had[tagsField])); len(dropped) > 0 {
 			metadata[tagsField] = dropped
 		}
 	}

@@ -64,14 +64,15 @@ type memory struct {
 	store Store
 	// loaded has the documents that load has looked for; nil for one that doesn't exist.
 	loaded map[snippet.Key]*document
-	// followed counts the documents that were read because a link led to them.
-	followed int
-	// maxLinks and maxFollowed default to the constants of the same names. AddSimilar lowers them.
-	maxLinks, maxFollowed int
+	reach  reach
+	// followed counts the documents that were read because a link led to them, and wasted those on ways that were
+	// given up. gaveUp is set when that happens.
+	followed, wasted int
+	gaveUp           bool
 }
 
 func newMemory(s Store) *memory {
-	return &memory{store: s, loaded: map[snippet.Key]*document{}, maxLinks: maxLinks, maxFollowed: maxFollowed}
+	return &memory{store: s, loaded: map[snippet.Key]*document{}, reach: farReach}
 }
 
 // page returns a page of a listing, and the cursor of the next.

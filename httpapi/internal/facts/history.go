@@ -3,6 +3,7 @@ package facts
 import (
 	"context"
 	"encoding/json"
+	"math"
 	"slices"
 	"time"
 
@@ -25,21 +26,43 @@ import (
 //
 // Other programs can write and delete the same documents, so a link may still lead nowhere, or form a cycle.
 
-const (
-	// maxLinks is how many links are followed from one former version. The bound also ends a cycle.
-	maxLinks = 1_000
-	// maxFollowed bounds the total number of documents that one call reads by following links.
-	maxFollowed = 4_000
+// maxFollowed bounds the total number of documents that one call reads by following links.
+const maxFollowed = 4_000
+
+// reach says how far a call follows links.
+type reach struct {
+	// most is how many links are followed from one former version.
+	most int
+	// wasted is how many documents may be read on ways that are given up. After that, only the first free links from
+	// each former version are followed.
+	wasted, free int
+}
+
+var (
+	// farReach is for the calls whose result is wrong without the current version.
+	farReach = reach{most: math.MaxInt, wasted: maxFollowed}
+	// searchReach keeps the cost of a search from growing with the length of a history.
+	searchReach = reach{most: 32, wasted: 32, free: 2}
 )
 
-// current follows the links from a document within its owner, and returns its current version, or nil if there is none.
+// current follows the links from a document within its owner, and returns its current version. It returns nil if there
+// is none, and also if that version is out of reach. It then sets m.gaveUp.
 func (m *memory) current(ctx context.Context, doc *document) (*document, error) {
+	read := 0
 	for links := 0; doc != nil && doc.former; links++ {
-		if links == m.maxLinks || snippet.ValidateID("id", doc.link) != nil {
+		if isCycle := links > len(m.loaded); isCycle || snippet.ValidateID("id", doc.link) != nil {
 			return nil, nil
 		}
 		next := keyOf(doc.link, doc.Owner)
-		if _, known := m.loaded[next]; !known && m.followed < m.maxFollowed {
+		_, known := m.loaded[next]
+		mayRead := m.followed < maxFollowed && (links < m.reach.free || m.wasted+read < m.reach.wasted)
+		if links == m.reach.most || !known && !mayRead {
+			m.wasted += read
+			m.gaveUp = true
+			return nil, nil
+		}
+		if !known {
+			read++
 			m.followed++
 			if err := m.load(ctx, next); err != nil {
 				return nil, err
@@ -180,9 +203,13 @@ func (r *rememberCall) sortOut(
 			}
 			continue
 		}
+		r.m.gaveUp = false
 		current, err := r.m.currentID(ctx, &old)
 		if err != nil {
 			return rep, err
+		}
+		if r.m.gaveUp { // there may be a current version, and replacing old again would make a second one
+			current = old.link
 		}
 		switch {
 		case current == old.ID, current == "":

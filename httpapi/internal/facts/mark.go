@@ -2,6 +2,7 @@ package facts
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"strconv"
 	"time"
@@ -29,33 +30,42 @@ func (m *memory) inspect(ctx context.Context, doc *document) error {
 	if doc.hash != "" {
 		return nil
 	}
+	return doc.inspectTexts(m.store.Texts(ctx, &doc.Document, doc.SnippetCount))
+}
+
+// inspectTexts is inspect for a caller that has another way to read the document's texts.
+func (d *document) inspectTexts(texts iter.Seq2[string, error]) error {
 	hasher := newTextHasher()
-	for text, err := range m.store.Texts(ctx, &doc.Document, doc.SnippetCount) {
+	for text, err := range texts {
 		if err != nil {
 			return err
 		}
 		hasher.add(text)
 	}
-	hashes := hasher.sum()
-	metadata := decodeFields(doc.Metadata)
+	d.inspectHashes(hasher.sum())
+	return nil
+}
+
+// inspectHashes is inspect for a caller that has hashed the document's text.
+func (d *document) inspectHashes(hashes textHashes) {
+	metadata := decodeFields(d.Metadata)
 	storedHash, hasHash := metadata[hashField].(string)
-	doc.hash = hashes.composed
-	doc.remembered = slices.Contains(hashes.all(), storedHash)
+	d.hash = hashes.composed
+	d.remembered = slices.Contains(hashes.all(), storedHash)
 
 	replaced, _ := metadata[replacedTextField].(map[string]any)
 	switch {
-	case doc.link == "":
-	case replaced["by"] == doc.link:
-		doc.former = replaced["sha256"] == doc.hash
-		isNote := !doc.remembered && replaced[needsSuccessorField] == true
-		isSuspended := doc.remembered && suspendedBy(metadata) == doc.link
-		doc.needsSuccessor = doc.former && (isNote || isSuspended) && snippet.ValidateID("id", doc.link) == nil
+	case d.link == "":
+	case replaced["by"] == d.link:
+		d.former = replaced["sha256"] == d.hash
+		isNote := !d.remembered && replaced[needsSuccessorField] == true
+		isSuspended := d.remembered && suspendedBy(metadata) == d.link
+		d.needsSuccessor = d.former && (isNote || isSuspended) && snippet.ValidateID("id", d.link) == nil
 	case hasHash: // an earlier release or another program has written the link, and not said which text it replaced
-		doc.former = doc.remembered
+		d.former = d.remembered
 	default:
-		doc.former = true
+		d.former = true
 	}
-	return nil
 }
 
 // releaseNotes marks each note and each suspended fact in docs as current if its successor no longer exists. The

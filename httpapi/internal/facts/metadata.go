@@ -7,6 +7,7 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strconv"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -103,11 +104,10 @@ func (f fields) names() []string { return slices.Sorted(maps.Keys(f)) }
 
 // without returns a copy that lacks these fields.
 func (f fields) without(names ...string) fields {
-	rest := fields{}
-	for name, value := range f {
-		if !slices.Contains(names, name) {
-			rest[name] = value
-		}
+	rest := make(fields, len(f))
+	maps.Copy(rest, f)
+	for _, name := range names {
+		delete(rest, name)
 	}
 	return rest
 }
@@ -161,18 +161,17 @@ func mergeValues(a, b any) (merged any, ok bool) {
 	return object, true
 }
 
-// equalValues reports whether two values are the same. 1 equals 1.0, but numbers that a float64 would round, such as
-// 64-bit ids, must have the same digits.
-func equalValues(a, b any) bool {
-	if reflect.DeepEqual(a, b) {
-		return true
+// equalValues reports whether two values are the same.
+func equalValues(a, b any) bool { return reflect.DeepEqual(normalized(a), normalized(b)) }
+
+// normalized returns a number in its shortest form, so that 1 equals 1.0, and any other value as it is. Numbers that a
+// float64 would round, such as 64-bit ids, keep their digits.
+func normalized(value any) any {
+	number, _ := value.(json.Number)
+	if x, err := number.Float64(); err == nil && math.Abs(x) < 1<<53 {
+		return json.Number(strconv.FormatFloat(x+0, 'g', -1, 64)) // adding 0 turns -0 into 0
 	}
-	first, _ := a.(json.Number)
-	second, _ := b.(json.Number)
-	x, errX := first.Float64()
-	y, errY := second.Float64()
-	bothNumbers := errX == nil && errY == nil
-	return bothNumbers && x == y && math.Abs(x) < 1<<53
+	return value
 }
 
 // mergeTags returns the union of two values of tagsField. A user's own metadata may have any value there, and one that
@@ -181,18 +180,20 @@ func mergeTags(a, b any) any {
 	if merged, ok := mergeValues(a, b); ok {
 		return merged
 	}
-	tags := slices.Clone(asList(a))
-	for _, tag := range asList(b) {
-		if !containsValue(tags, tag) {
-			tags = append(tags, tag)
-		}
-	}
-	return tags
+	return slices.Concat(asList(a), missingFrom(asList(a), asList(b)))
 }
 
-// containsValue reports whether a list has a value.
-func containsValue(list []any, value any) bool {
-	return slices.ContainsFunc(list, func(item any) bool { return equalValues(item, value) })
+// missingFrom returns the values that a list lacks, each of them once.
+func missingFrom(list, values []any) (missing []any) {
+	has := map[string]bool{}
+	for i, value := range slices.Concat(list, values) {
+		key := string(encode(normalized(value)))
+		if i >= len(list) && !has[key] {
+			missing = append(missing, value)
+		}
+		has[key] = true
+	}
+	return missing
 }
 
 // asList returns a list as it is, and any other value as a list of one.

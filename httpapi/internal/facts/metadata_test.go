@@ -3,7 +3,9 @@ package facts
 import (
 	"encoding/json"
 	"fmt"
+	"strconv"
 	"testing"
+	"time"
 )
 
 func TestMetadataIsMergedUnlessItConflicts(t *testing.T) {
@@ -26,5 +28,22 @@ func TestMetadataIsMergedUnlessItConflicts(t *testing.T) {
 		if got := fmt.Sprint(string(encoded), " ", conflicts); err != nil || got != c.want {
 			t.Errorf("%s and %s: got %s, %v, want %s", c.stored, c.given, got, err, c.want)
 		}
+	}
+}
+
+// If the time were quadratic, this would take minutes.
+func TestMergingIsLinear(t *testing.T) {
+	const size = 100_000
+	f := fields{}
+	var tags []any
+	for i := range size {
+		f[strconv.Itoa(i)] = true
+		tags = append(tags, json.Number(strconv.Itoa(i)))
+	}
+	start := time.Now()
+	rest := f.without(f.names()[1:]...)
+	merged := asList(mergeTags(tags[1:], append(tags, json.Number("1.0"))))
+	if took := time.Since(start); len(rest) != 1 || len(merged) != size || took > 15*time.Second {
+		t.Errorf("%d fields and %d tags after %v", len(rest), len(merged), took)
 	}
 }

@@ -2,6 +2,7 @@ package facts
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -17,6 +18,8 @@ const (
 	pageDocuments = 16
 	// maxListed is how many documents a list looks at before it returns a cursor, however few of them were current.
 	maxListed = 4_000
+	// maxSkipped is how many former versions a list reads before it has the store leave them out.
+	maxSkipped = 32
 )
 
 // recallCall is a call of Recall.
@@ -30,6 +33,9 @@ type recallCall struct {
 	out        *wire.RecallResult
 	// bytes is the size of out.Facts, and largeBytes that of their large metadata.
 	bytes, largeBytes int
+	// filter is the result of currentFilter, once hasAskedForFilter is set.
+	filter            json.RawMessage
+	hasAskedForFilter bool
 }
 
 // Recall searches or lists the current facts, or with History all versions.
@@ -178,6 +184,7 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 		q.CreatedSince = r.in.CreatedSince
 		q.CreatedBefore = r.in.CreatedBefore
 	}
+	skipped := 0
 	for listed := 0; listed < maxListed; {
 		q.Limit = pageDocuments
 		if !r.isFull() {
@@ -188,6 +195,11 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 			return err
 		}
 		listed += len(docs)
+		for _, doc := range docs {
+			if doc.former {
+				skipped++
+			}
+		}
 		docs = slices.DeleteFunc(docs, r.excludes)
 		if r.isFull() && len(docs) > 0 {
 			break
@@ -196,6 +208,11 @@ func (r *recallCall) listNewest(ctx context.Context) error {
 			return err
 		}
 		q.Cursor = cursor
+		if skipped >= maxSkipped {
+			if q.Narrower, err = r.currentFilter(ctx); err != nil {
+				return err
+			}
+		}
 	}
 	r.out.More = true
 	r.out.NextCursor = q.Cursor

@@ -30,21 +30,19 @@ const (
 	// similarHits is how many hits the neighbours are chosen from. Many hits may be discarded, because a search can't
 	// exclude chats and files, and can't be restricted to ownerless documents.
 	similarHits = 100
-	// similarLinks and similarFollowed replace maxLinks and maxFollowed. A fact's own former versions are usually its
-	// nearest hits, and following them all would read its whole history with each replacement.
-	similarLinks    = 8
-	similarFollowed = 32
 )
+
+// similarReach is short, because a fact's own former versions are usually its nearest hits, and following them all
+// would read its whole history with each replacement.
+var similarReach = reach{most: 8, wasted: 32}
 
 // AddSimilar adds to the result of Remember the owner's current facts that are most similar to text. The new fact is
 // already stored, so a failed search is only reported in out.Notes. explain formats the error for that report.
 func AddSimilar(ctx context.Context, s Store, text string, out *wire.RememberResult, explain func(error) string) {
 	m := newMemory(s)
-	m.maxLinks = similarLinks
-	m.maxFollowed = similarFollowed
+	m.reach = similarReach
 	err := m.similar(ctx, text, out)
 	if err == nil {
-		m.followed = 0 // the search may have used up the links
 		err = m.addReturning(ctx, out.Similar, func(text string) string { return text })
 	}
 	if err != nil {
@@ -68,7 +66,7 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 	if out.Owner != nil {
 		request.Owners = &wire.Only[wire.Owner]{*out.Owner}
 	}
-	onlyRemembered := allOf(encode(fields{hashField: fields{"$exists": true}}), withoutLink)
+	onlyRemembered := allOf(encode(fields{hashField: fields{"$exists": true}}), MayBeCurrent(nil))
 	var waiting []wire.Hit
 	for _, filter := range []json.RawMessage{nil, onlyRemembered} {
 		request.Filter = filter

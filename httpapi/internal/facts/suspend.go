@@ -116,8 +116,12 @@ func (r *rememberCall) historyToMove(ctx context.Context, old *document) ([]docu
 	return moved, err
 }
 
-// addReturning sets WillReturn in the temporary facts. shorten is applied to each text.
+// addReturning sets WillReturn in the temporary facts. shorten is applied to each text. It is a call's last step,
+// and may follow links even if the earlier steps have used theirs up.
 func (m *memory) addReturning(ctx context.Context, facts []wire.Fact, shorten func(string) string) error {
+	m.reach = searchReach
+	m.followed = 0
+	m.wasted = 0
 	temporary := map[snippet.Key]*wire.Fact{}
 	var keys []snippet.Key
 	for i, f := range facts {
