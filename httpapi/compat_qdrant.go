@@ -161,7 +161,7 @@ func (c *call) serveQdrant(handler func(*qdrant.Request, context.Context) error)
 	w := &contentWriter{c: c, contentType: wire.TypeJSON}
 	r := &qdrant.Request{
 		Collection: c.collection, Element: c.id, Body: c.body, Scope: c.scope, Allowed: c.who.collections,
-		Open: c.openQdrantView, Searcher: c.s.searcher, Write: c.write,
+		Open: c.openQdrantView, Searcher: c.s.searcher, Versions: factVersions{c}, Write: c.write,
 		Send: func(piece []byte) error {
 			w.buf = piece
 			return w.flush(0)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -105,6 +106,36 @@ func recallFacts(c *call) (_ *reply, err error) {
 		c.warnIfNoEmbedder(false)
 	}
 	return &reply{status: http.StatusOK, body: out}, nil
+}
+
+// factVersions implements query.Versions for a request.
+type factVersions struct{ c *call }
+
+func (v factVersions) Former(ctx context.Context, want contract.Consistency, hits []snippet.Hit) ([]bool, error) {
+	if !slices.ContainsFunc(hits, func(h snippet.Hit) bool { return facts.HasLink(h.Document.Metadata) }) {
+		return nil, nil
+	}
+	s := &factStore{c: v.c, want: want}
+	defer s.close()
+	return facts.Former(ctx, s, hits)
+}
+
+func (v factVersions) MayBeCurrent(
+	ctx context.Context, want contract.Consistency, q *snippet.Search,
+) (_ *snippet.Filter, exact bool, err error) {
+	var edited []string
+	if !q.Partial { // the change feed needs every shard
+		var owners []wire.Owner
+		for _, owner := range q.Owners {
+			owners = append(owners, *renderOwner(owner))
+		}
+		s := &factStore{c: v.c, want: want}
+		if edited, exact, err = s.Edited(ctx, owners); err != nil {
+			return nil, false, err
+		}
+	}
+	filter, err := snippet.ParseFilter("filter", facts.MayBeCurrent(edited))
+	return filter, exact, err
 }
 
 // encodingBytes estimates the memory that encoding a result takes.

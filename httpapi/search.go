@@ -102,7 +102,7 @@ func likelyLength(r *wire.SearchResult) int {
 // searchRequest says where the request's search looks.
 func (c *call) searchRequest() (query.Request, error) {
 	want, err := c.consistency()
-	return query.Request{Collection: c.collection, Scope: c.scope, Consistency: want}, err
+	return query.Request{Collection: c.collection, Scope: c.scope, Consistency: want, Versions: factVersions{c}}, err
 }
 
 // renderSearch returns a result without the vectors of its hits.

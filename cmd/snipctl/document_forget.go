@@ -88,7 +88,7 @@ func (a *app) noteFormerVersions(ctx context.Context, cl *client.Client, facts d
 			break
 		}
 		if len(ids) > 0 {
-			fmt.Fprintf(a.stderr, "note: the former versions of a deleted fact stay, and searches find them. "+
+			fmt.Fprintf(a.stderr, "note: the former versions of a deleted fact stay. "+
 				"To delete them too:\n  %s\n", forgetCommandLine(facts.collection, group.Owner, ids))
 		}
 	}

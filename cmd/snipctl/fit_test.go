@@ -91,7 +91,7 @@ func TestWhatPeopleCopyStaysWhole(t *testing.T) {
 			[]string{id, "user/" + owner.ID, chinese, ">" + cluster},
 		},
 		"table of hits": {
-			func(w io.Writer) error { return appOf(w).hitTable(hits, nil, true) },
+			func(w io.Writer) error { return appOf(w).hitTable(hits, true) },
 			[]string{id, "user/" + owner.ID, chinese},
 		},
 		"page of hits": {

@@ -46,7 +46,6 @@ type hitPage struct {
 	columns int
 	colors  bool
 	owners  bool // the hits may have different owners
-	former  successors
 }
 
 var escapeSequence = regexp.MustCompile("\x1b[^m]*m")
@@ -71,12 +70,6 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 	text := readSnippet(hit.Content, source.Format, source.line(hit.Index))
 	words := foundWords(hit.Highlights)
 	rows := closeStyles(fill(p.location(hit, source), p.columns))
-
-	if mark := p.former.mark(hit); mark != "" {
-		for _, row := range wrapStyled(headingStyle+mark+noStyle, p.columns-len(margin)) {
-			rows = append(rows, margin+row)
-		}
-	}
 
 	headings := text.headings
 	// The title leads the headings, unless the hit shows the same words already.

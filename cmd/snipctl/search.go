@@ -114,20 +114,14 @@ it may be unrelated, or the answer in other words.`,
 		if a.output == "json" {
 			return a.printJSON(found)
 		}
-		former, factsErr := successorsOf(ctx, cl, args[0], found.Hits, opts)
-		// This may fail while a shard is down. The hits are still useful, so print them anyway.
-		if factsErr != nil {
-			fmt.Fprintf(a.stderr, "former versions may not be marked: %s\n", remote.Message(factsErr))
-		}
 		switch {
 		case len(found.Hits) == 0:
 			fmt.Fprintln(a.stderr, "no hits")
 		case terminal(a.stdout) && !cmd.Flags().Changed("output"):
 			page := hitPage{columns: terminalWidth(a.stdout), colors: a.colors(), owners: len(in.Owners.Items()) != 1}
-			page.former = former
 			err = page.render(a.stdout, found.Hits)
 		default:
-			err = a.hitTable(found.Hits, former, needsOwners(ctx, cl, args[0], &in, found, opts))
+			err = a.hitTable(found.Hits, needsOwners(ctx, cl, args[0], &in, found, opts))
 		}
 		if err != nil {
 			return err
@@ -330,7 +324,7 @@ func needsOwners(
 	return perOwner || err != nil
 }
 
-func (a *app) hitTable(hits []wire.Hit, former successors, withOwners bool) error {
+func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
 	t := newTable(">SCORE", "DOCUMENT", ">INDEX", ">RELEVANCE", "TEXT")
 	const ownerColumn = 2
 	if withOwners {
@@ -339,9 +333,6 @@ func (a *app) hitTable(hits []wire.Hit, former successors, withOwners bool) erro
 	bold := terminal(a.stdout) && a.colors()
 	for _, hit := range hits {
 		text := hitText(&hit, bold)
-		if mark := former.mark(&hit); mark != "" {
-			text = styled(mark+" ") + text
-		}
 		addRow := func(score string, index int, relevance string, text styled) {
 			row := []any{score, whole(hit.ID), index, relevance, text}
 			if withOwners {

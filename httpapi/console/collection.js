@@ -158,7 +158,6 @@ export function collectionPage(name, params, tools) {
       offset = perPage;
       explained.clear();
     }
-    await learnFacts(response.hits.filter(hasLink), further, signal);
     more = response.hits.length === perPage && offset < 1000;
     const others = response.hits.filter(
       (hit) => !like || documentKey(hit) !== documentKey(like) || hit.index !== like.index,
@@ -455,7 +454,7 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0 ? list(name, hits, facts, { narrow, explained, explain }) : h("p.empty", null, advice()),
+      hits.length > 0 ? list(name, hits, { narrow, explained, explain }) : h("p.empty", null, advice()),
     );
   }
 

@@ -71,7 +71,7 @@ export async function ofDeleting(collection, doc) {
   if (waiting.length < former.length) {
     const whose = doc.owner ? ` and the owner ${ownerName(doc.owner)}` : "";
     effects.push(
-      "Its former versions stay, and searches still find them. " +
+      "Its former versions stay. " +
         `To delete them too, now or later, use “snipctl doc forget” with the id “${doc.id}”${whose}.`,
     );
   }

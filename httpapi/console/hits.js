@@ -2,7 +2,7 @@
 
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
-import { currentOf, headline, isGenerated, reservedFields, tagsOf, withHistories } from "./facts.js";
+import { headline, isGenerated, reservedFields, tagsOf } from "./facts.js";
 import { ago, ahead, moment, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 import { explanation, relevance } from "./scores.js";
@@ -241,26 +241,14 @@ export function lifetime(collection, one, facts) {
 }
 
 /**
- * Builds a hit for a fact's current version when the search has found only a former version. The new hit gets the
- * former version's score.
- * @param {import("./facts.js").Fact} current @param {Hit} former @returns {Hit}
- */
-function inPlaceOf(current, { score, relevance }) {
-  return { title: "", ...current, content: current.text, index: 0, score, relevance };
-}
-
-/**
  * What the list of hits needs of its page. `explained` has the keys of the hits whose numbers are shown.
  * @typedef {{
  *   narrow: (field: string, value: string) => void, explained: Set<string>, explain: (key: string) => void,
  * }} Controls
  */
 
-/**
- * @param {string} collection @param {Hit[]} hits @param {import("./facts.js").Facts} facts
- * @param {Controls} controls
- */
-export function list(collection, hits, facts, { narrow, explained, explain }) {
+/** @param {string} collection @param {Hit[]} hits @param {Controls} controls */
+export function list(collection, hits, { narrow, explained, explain }) {
   /** @param {Hit} hit */
   function item(hit) {
     const key = `${documentKey(hit)}/${hit.index}`;
@@ -270,11 +258,11 @@ export function list(collection, hits, facts, { narrow, explained, explain }) {
     const label = isText || isNameless(hit) ? marking(wordSplitter(hit))(name) : name;
     return h(
       "li",
-      { key, class: currentOf(hit, facts) ? "former" : "" },
+      { key },
       h(
         "div",
         null,
-        lifetime(collection, hit, facts),
+        lifetime(collection, hit, new Map()),
         name && h("h3", { dir: "auto", class: isText ? "" : nameClass(hit) }, h("a.hit", { href }, label)),
         !isText && textOf(hit),
         tags(hit, narrow),
@@ -285,10 +273,10 @@ export function list(collection, hits, facts, { narrow, explained, explain }) {
         relevance(hit, explained.has(key), () => explain(key)),
         h("p", null, h("a", { href: similar }, "More like this"), !name && [" · ", h("a.hit", { href }, "Open")]),
       ),
-      explained.has(key) && explanation(hit, !hits.includes(hit)),
+      explained.has(key) && explanation(hit),
     );
   }
-  return h("ol.hits", null, withHistories(hits, facts, inPlaceOf).map(item));
+  return h("ol.hits", null, hits.map(item));
 }
 
 /**

@@ -20,13 +20,12 @@ export const relevance = ({ relevance: value = 0 }, isOpen, toggle) =>
     h("b", null, value.toFixed(2)),
   );
 
-/** @param {Hit} hit @param {boolean} isBorrowed whether the numbers are those of the hit's former version */
-export function explanation(hit, isBorrowed) {
+/** @param {Hit} hit */
+export function explanation(hit) {
   /** @param {string} name @param {number | undefined} value @param {string} meaning */
   const number = (name, value, meaning) =>
     value !== undefined &&
     h("div", null, h("dt", null, `${name} `, h("b", null, value.toFixed(2))), h("dd", null, meaning));
-  const source = isBorrowed ? "How well its former version matches" : "How well it matches";
   const inTitle = hit.title_matched ? " Some of the words are in the title." : "";
   return h(
     "dl.numbers",
@@ -34,7 +33,7 @@ export function explanation(hit, isBorrowed) {
     number(
       "Relevance",
       hit.relevance,
-      `${source}, from 0 to 1 in every search. Below ${weakRelevance}, it may be about something else.`,
+      `How well it matches, from 0 to 1 in every search. Below ${weakRelevance}, it may be about something else.`,
     ),
     number("Score", hit.score, "Orders the hits of this search, and means nothing outside it. A good hit may have 0."),
     number("Words", hit.text_score, `The BM25 score of the words that match. Rare words count more.${inTitle}`),

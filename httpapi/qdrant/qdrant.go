@@ -79,6 +79,7 @@ type Request struct {
 	// Open returns a linearizable view, because Qdrant's clients have no session. The caller closes it.
 	Open     func(context.Context) (View, error)
 	Searcher *query.Searcher
+	Versions query.Versions
 	// Write is nil for a read.
 	Write *write.Operation
 	// Send sends a piece of a long response.

@@ -34,6 +34,47 @@ var unlessEdited, _ = snippet.ParseFilter("filter", MayBeCurrent(nil))
 // HasLink reports whether a document with this metadata may be a former version. It doesn't decode the metadata.
 func HasLink(metadata []byte) bool { return bytes.Contains(metadata, []byte(replacedByField)) }
 
+// Former reports for each hit whether its document is a former version. Most facts have one snippet, so that the hit
+// itself tells.
+func Former(ctx context.Context, s Store, hits []snippet.Hit) ([]bool, error) {
+	docs := make([]document, len(hits))
+	var long []snippet.Key
+	for i, hit := range hits {
+		if !HasLink(hit.Document.Metadata) {
+			continue
+		}
+		doc := &docs[i]
+		doc.ID = hit.Document.Key().ID()
+		if owner := hit.Document.Owner; !owner.IsZero() {
+			doc.Owner = &wire.Owner{Type: owner.Type, ID: owner.ID}
+		}
+		doc.Metadata = hit.Document.Metadata
+		doc.link = linkIn(doc.Metadata)
+		switch {
+		case doc.link == "":
+		case hit.Document.SnippetCount == 1:
+			doc.inspectHashes(hashesOf(hit.Content))
+		default:
+			long = append(long, doc.key())
+		}
+	}
+	m := newMemory(s)
+	if err := m.releaseNotes(ctx, docs); err != nil {
+		return nil, err
+	}
+	if err := m.load(ctx, long...); err != nil {
+		return nil, err
+	}
+	former := make([]bool, len(hits))
+	for i, doc := range docs {
+		former[i] = doc.former
+		if stored, isLong := m.loaded[doc.key()]; isLong {
+			former[i] = stored == nil || stored.former
+		}
+	}
+	return former, nil
+}
+
 // EditedHash reports whether a document is an edited version, and returns the hash by which MayBeCurrent names it. It
 // reads the document's texts only if it must.
 func EditedHash(metadata []byte, texts iter.Seq2[string, error]) (hash string, isEdited bool, _ error) {

@@ -53,6 +53,8 @@ type Request struct {
 	// Scope is the owner to whose documents the request is limited, or zero.
 	Scope       snippet.Owner
 	Consistency contract.Consistency
+	// Versions keep the former versions of facts out of the hits. With nil, they are found like any document.
+	Versions Versions
 }
 
 // Result is what a search has found.
@@ -140,6 +142,14 @@ func (s *Searcher) findFirstStage(ctx context.Context, p prepared) (Result, erro
 	if p.reranked {
 		q = firstStage(q)
 	}
+	if p.Versions != nil {
+		return s.findCurrent(ctx, p, q)
+	}
+	return s.findAny(ctx, p, q)
+}
+
+// findAny returns the hits of q, whether they are former versions or not.
+func (s *Searcher) findAny(ctx context.Context, p prepared, q *snippet.Search) (Result, error) {
 	if p.embedded() && p.warning == "" { // with a warning, the model can't read the query itself
 		return s.findReadable(ctx, p.Request, p.coll, q)
 	}

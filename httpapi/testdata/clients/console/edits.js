@@ -180,12 +180,13 @@ async function lifetimes(user) {
     Faro: ["Former version"],
   };
   const statesOf = (city) => page.locator("main li", { hasText: city }).locator(".state").allInnerTexts();
-  for (const search of ["", "?q=Ana"]) {
-    await go(name + search, name);
-    await see(page, "Faro");
-    for (const [city, wanted] of Object.entries(states)) assert.deepEqual(await statesOf(city), wanted, city);
-    await check(page, "lifetimes");
-  }
+  await go(name, name);
+  await see(page, "Faro");
+  for (const [city, wanted] of Object.entries(states)) assert.deepEqual(await statesOf(city), wanted, city);
+  await check(page, "lifetimes");
+  await go(`${name}?q=Ana`, name);
+  await page.locator(".hits").getByText("Rome").waitFor();
+  assert.deepEqual(await page.locator(".hits .state").allInnerTexts(), states.Rome);
   await go(`${name}?where=${encodeURIComponent('[["tags","ne","trip"]]')}`, name);
   await see(page, "Porto");
   assert.deepEqual(await statesOf("Porto"), states.Porto, "the filter hides the trip");

@@ -370,13 +370,15 @@ await check(page, "source code");
 const leeds = await api("POST", "memory/remember", { text: "Priya lives in Leeds.", tags: ["home"] });
 await api("POST", "memory/remember", { text: "Priya likes <b>jazz</b>." });
 await api("POST", "memory/remember", { text: "She moved to Bristol.", replaces: [leeds.id] });
-for (const [search, rows] of [["", ".documents"], ["?q=Priya+lives", ".hits"]]) {
-  await page.goto(`${url}/#/memory${search}`);
-  await page.locator(`${rows} .former`, { hasText: /Former version.*Leeds.*home/ }).waitFor();
-  const texts = ["She moved to Bristol.", "Priya lives in Leeds.", "Priya likes <b>jazz</b>."];
-  assert.deepEqual(await page.locator("a.hit").allInnerTexts(), texts);
-  await check(page, `the memory's ${rows}`);
-}
+await page.goto(`${url}/#/memory?q=Priya+lives`);
+await page.locator(".hits").getByText("jazz").waitFor();
+assert.deepEqual(await page.locator("a.hit").allInnerTexts(), ["Priya likes <b>jazz</b>."]);
+await check(page, "the memory's hits");
+await page.goto(`${url}/#/memory`);
+await page.locator(".documents .former", { hasText: /Former version.*Leeds.*home/ }).waitFor();
+const versions = ["She moved to Bristol.", "Priya lives in Leeds.", "Priya likes <b>jazz</b>."];
+assert.deepEqual(await page.locator("a.hit").allInnerTexts(), versions);
+await check(page, "the memory's documents");
 await page.locator(".former a.hit").click();
 await page.locator("dl.facts").getByRole("link", { name: "She moved to Bristol." }).click();
 await page.locator("section.snippet", { hasText: "She moved to Bristol." }).waitFor();
