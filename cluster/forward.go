@@ -18,7 +18,7 @@ const (
 	leaderPollInterval = 25 * time.Millisecond
 	// slowResponse is how long a follower waits for the leader's response before it begins these checks.
 	slowResponse = 100 * time.Millisecond
-	// outageFactor is after how many election timeouts without a leader a node stops holding writes.
+	// outageFactor is after how many election timeouts without a leader a node stops holding requests.
 	outageFactor = 4
 	// leaderGrace is how long a follower still waits for the old leader's response after it has learned of a new
 	// leader. An old leader that is alive has failed its pending writes by then, and has reported that.
@@ -176,28 +176,30 @@ func (f *forwarder) deliver(ctx context.Context, body []byte) ([]byte, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer f.cancelOnNewLeader(ctx, cancel, leader)()
+	defer f.replica.cancelOnNewLeader(ctx, cancel, leader, leaderGrace)()
 	id, addr := splitAddress(to)
 	return f.endpoint.CallBytes(ctx, addr, id, routePropose, body, outbox.MaxResponseBytes)
 }
 
-// cancelOnNewLeader cancels a request leaderGrace after this node has learned of another leader. A frozen or
+// cancelOnNewLeader cancels a request a grace period after this node has learned of another leader. A frozen or
 // partitioned leader doesn't close its connections, so the request would otherwise wait until its deadline. A leader
 // that this node has lost gets no grace. Call stop when the request has ended.
-func (f *forwarder) cancelOnNewLeader(ctx context.Context, cancel context.CancelFunc, leader string) (stop func()) {
-	term := f.replica.term()
+func (r *replica) cancelOnNewLeader(
+	ctx context.Context, cancel context.CancelFunc, leader string, grace time.Duration,
+) (stop func()) {
+	term := r.term()
 	// Nearly every request ends before the first poll, so the polling goroutine rarely starts.
 	watch := time.AfterFunc(slowResponse, func() {
 		var since time.Time // when this node first saw another leader; zero while it sees none
 		for contract.Pause(ctx, leaderPollInterval) {
-			switch now, _ := f.replica.leader(); {
+			switch now, _ := r.leader(); {
 			case now == "" || now == leader:
 				since = time.Time{}
-			case f.replica.silence.lossIn(term) != nil:
+			case r.silence.lossIn(term) != nil:
 				cancel()
 			case since.IsZero():
 				since = time.Now()
-			case time.Since(since) >= leaderGrace:
+			case time.Since(since) >= grace:
 				cancel()
 			}
 		}

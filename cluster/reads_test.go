@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/internal/peers"
 )
 
 var linearizable = contract.Consistency{Level: contract.Linearizable}
@@ -141,6 +142,59 @@ func TestACutOffLeaderServesNoLinearizableRead(t *testing.T) {
 		return err
 	})
 	old.wantTitle(t, "new")
+}
+
+// A frozen leader closes no connection, and the round's own timeout is longer than an election.
+func TestAReadDoesNotWaitForAReplacedLeader(t *testing.T) {
+	c, old := steadyCluster(t)
+	follower := c.nodes["n2"]
+	old.fencing.uptime.mu.Lock() // its responses to read rounds hang
+	defer old.fencing.uptime.mu.Unlock()
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	if _, err := follower.ReadIndex(ctx, linearizable); err == nil {
+		t.Fatal("the leader has responded")
+	}
+	must(t, old.TransferLeadership(t.Context(), "n3"))
+	follower.mustRead(t, linearizable)
+}
+
+//test:timed
+func TestWithoutAMajorityAReadEndsBeforeItsDeadline(t *testing.T) {
+	c := newTestCluster(t)
+	c.three()
+	f := c.follower()
+	c.net.isolate(f.id, true)
+	defer c.net.isolate(f.id, false)
+	for who, read := range map[string]struct {
+		caller string
+		limit  time.Duration
+	}{
+		"a client, in a long outage":              {"", waitLimit},
+		"a node of another shard, which asks why": {"b1", 3 * time.Second},
+	} {
+		ctx, cancel := context.WithTimeout(peers.WithCaller(t.Context(), read.caller), read.limit)
+		_, err := f.ReadIndex(ctx, linearizable)
+		if !errors.Is(err, contract.ErrNoLeader) || errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+			t.Errorf("%s: %v; the context: %v", who, err, ctx.Err())
+		}
+		cancel()
+	}
+}
+
+func TestOnlyALoneVoterReadsWithoutARound(t *testing.T) {
+	c := newTestCluster(t)
+	n := c.start("n1", 0)
+	written := c.write("d", "x").GetIndex()
+	n.mustRead(t, linearizable)
+	if stamp, ok := n.reads.commitAlone(); !ok || stamp.Index < written {
+		t.Errorf("alone: index %d after a write at %d, %t", stamp.Index, written, ok)
+	}
+	c.start("n2", 0, "n1")
+	c.voters("n1,n2", "")
+	if _, ok := n.reads.commitAlone(); ok {
+		t.Error("one of two voters has confirmed its own term")
+	}
 }
 
 // TestReadersJoinOnlyRoundsThatBeginAfterThem checks invariant G6.

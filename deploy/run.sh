@@ -306,7 +306,7 @@ Try this in another terminal, or follow deploy/manual/QUICKSTART.md:
   # write through a follower, read from the leader
   curl -X PUT http://$follower/v1/collections/notes/docs/hello -H 'Content-Type: application/json' \\
     -d '{"title":"Hello","content":["first snippet","second snippet"]}'
-  curl 'http://$leader/v1/collections/notes/docs/hello?consistency=linearizable'
+  curl http://$leader/v1/collections/notes/docs/hello
 
   curl -X POST http://$follower/v1/collections/$collection/search -H 'Content-Type: application/json' \\
     -d '{"text":"parse a url","limit":3}'

@@ -35,19 +35,23 @@ func (x *exchange) view() (View, error) {
 	return v, nil
 }
 
-// consistency parses the requested consistency. Each level accepts only its own parameter.
+// consistency parses the requested consistency. Each level accepts only its own parameter. Without a level, a read is
+// linearizable, unless min_index asks for a session.
 func (c *call) consistency() (contract.Consistency, error) {
-	want := contract.Consistency{Level: contract.Session}
-	if c.params.Has(wire.ParamConsistency) {
-		want.Level = contract.Level(c.params.Get(wire.ParamConsistency))
-	}
 	hasStaleness, hasIndex := c.params.Has(wire.ParamMaxStaleness), c.params.Has(wire.ParamMinIndex)
+	want := contract.Consistency{Level: contract.Linearizable}
+	switch {
+	case c.params.Has(wire.ParamConsistency):
+		want.Level = contract.Level(c.params.Get(wire.ParamConsistency))
+	case hasIndex:
+		want.Level = contract.Session
+	}
 	if hasStaleness != (want.Level == contract.Bounded) {
 		return want, apierr.Param(wire.ParamMaxStaleness,
 			"is for consistency=bounded, which needs it, and for no other level; for example max_staleness=500ms")
 	}
 	if hasIndex && want.Level != contract.Session {
-		return want, apierr.Param(wire.ParamMinIndex, "works only with consistency=session, the default")
+		return want, apierr.Param(wire.ParamMinIndex, "works only with consistency=session, or without a level")
 	}
 	switch want.Level {
 	case contract.Local, contract.Linearizable:

@@ -57,7 +57,7 @@ func TestAShardedFollowerNamesNoLeader(t *testing.T) {
 	}
 }
 
-// Reads through a node include every write that was answered through the same node.
+// Reads are linearizable by default. Session reads include every write that was answered through the same node.
 func TestReadsIncludeWritesThroughTheSameNode(t *testing.T) {
 	leader, follower := startPair(t, nil)
 	var asked contract.Consistency
@@ -73,25 +73,26 @@ func TestReadsIncludeWritesThroughTheSameNode(t *testing.T) {
 		return contract.Consistency{Level: contract.Session, MinIndex: index}
 	}
 	const docs = "/v1/collections/c/docs"
-	reads("", session(0))
+	const bySession = "?consistency=session"
+	reads("", contract.Consistency{Level: contract.Linearizable})
+	reads(bySession, session(0))
 	follower.want(t, 201, nil, "PUT", docs+"/a", `{}`)
-	reads("", session(2))
-	reads("?consistency=session", session(2))
+	reads(bySession, session(2))
 	reads("?min_index=1", session(2))
 	follower.want(t, 412, nil, "PUT", docs+"/a", `{}`, "If-None-Match", "*") // refusals count too
 	reads("?min_index=1", session(3))
 	reads("?consistency=local", contract.Consistency{Level: contract.Local})
 	follower.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[{"op":"put_doc","id":"b","doc":{}}]}`)
-	reads("", session(4))
+	reads(bySession, session(4))
 	follower.want(t, 200, nil, "POST", "/v1/collections/c/import",
 		"{\"id\":\"d\"}\n{\"id\":\"e\"}\n", "Content-Type", wire.TypeNDJSON)
-	reads("", session(6))
+	reads(bySession, session(6))
 	// Here only the last line has an index.
 	follower.want(t, 200, nil, "POST", "/v1/collections/c/import?results=errors",
 		"{\"id\":\"d\"}\n{\"id\":\"e\"}\n", "Content-Type", wire.TypeNDJSON)
-	reads("", session(8))
+	reads(bySession, session(8))
 	leader.want(t, 201, nil, "PUT", docs+"/f", `{}`) // not through this node
-	reads("", session(8))
+	reads(bySession, session(8))
 	reads("?min_index=9", session(9))
 }
 

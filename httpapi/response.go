@@ -183,8 +183,8 @@ func (c *call) setHeaders() {
 }
 
 // staysAtStaleNode reports whether a kept connection ties the client to a node that is cut off or far behind. Its reads
-// succeed with old data, so nothing else would make it move. A client that comes back to this node keeps its new
-// connection for StaleAfter. One that asks for local reads accepts old data, and may have no other node to go to.
+// may succeed, late or with old data, so nothing else would make it move. A client that comes back to this node keeps
+// its new connection for StaleAfter. One that asks for local reads accepts old data, and may have no other node.
 func (c *call) staysAtStaleNode() bool {
 	return c.s.backend.Staleness() > c.s.opts.StaleAfter &&
 		transport.ConnectionAge(c.g.Request) > c.s.opts.StaleAfter &&

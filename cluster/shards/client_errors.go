@@ -14,6 +14,9 @@ import (
 // This file decides what a client is told when an RPC to another shard fails. A node that dies, hangs or lags makes its
 // shard unavailable, and the client should retry. An internal error of a node stays an internal error.
 
+// whyNoLeader is the contract.ShardError.Why of a shard that has a running node, but no leader.
+const whyNoLeader = "which has no leader now; start most of its voters, or read what it has with consistency=local"
+
 // isInternal reports whether another node has responded with an internal error.
 func isInternal(err error) bool {
 	remote, ok := errors.AsType[*peers.RemoteError](err)
@@ -59,13 +62,23 @@ func (r *remoteShard) readError(err error) error {
 	case err == nil, translated, isInternal(err), errors.Is(err, context.DeadlineExceeded):
 		return err
 	case errors.Is(err, contract.ErrNoLeader):
-		down.Why = "which has no leader now"
+		down.Why = whyNoLeader
 	case wasRefused(err), contract.Outcome(err) == contract.OutcomeUnknown:
 		down.Why = "whose node has failed during the request"
 	default:
 		return err
 	}
 	return fmt.Errorf("%w: %w", down, err)
+}
+
+// nameOwnShard turns a read's contract.ErrNoLeader into a *contract.ShardError, if there are several shards. Errors of
+// the other shards are of that type already.
+func (cr *clusterReader) nameOwnShard(err error) error {
+	_, named := errors.AsType[*contract.ShardError](err)
+	if named || !errors.Is(err, contract.ErrNoLeader) || !cr.catalog.several() {
+		return err
+	}
+	return fmt.Errorf("%w: %w", &contract.ShardError{Shard: cr.o.Name, Why: whyNoLeader}, err)
 }
 
 // isCurrent reports whether a result of Group.Ready means that the node's replica keeps up with its leader. Two kinds

@@ -105,6 +105,27 @@ func TestANodeDiesDuringARead(t *testing.T) {
 	}
 }
 
+func TestAReadNamesTheShardThatHasNoLeader(t *testing.T) {
+	t.Parallel()
+	all, _ := startTwoWithDocuments(t)
+	all[1].readFault.Store(new(readFault(func(string) error { return contract.ErrNoLeader })))
+	want := contract.Consistency{Level: contract.Linearizable}
+	_, ownView := all[1].shards.View(t.Context(), want)
+	_, _, _, ownSearch := all[1].shards.Search(t.Context(), want, "c", textSearch(t, "word"))
+	others := readsOfAllShards(t, all[0])
+	for what, err := range map[string]error{
+		"a view at its own node":    ownView,
+		"a search at its own node":  ownSearch,
+		"a list at another shard":   others["a list with snippets"](),
+		"a search at another shard": others["a search"](),
+	} {
+		wantShardError(t, what, err, "b")
+		if !strings.Contains(fmt.Sprint(err), "consistency=local") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
 // The API refreshes the tokens before it refuses an unknown one.
 func TestTheDefaultShardIsDownDuringARefresh(t *testing.T) {
 	t.Parallel()

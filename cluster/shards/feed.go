@@ -39,7 +39,7 @@ func (cr *clusterReader) changes(ctx context.Context, c contract.Consistency, in
 			err = cr.syncer.awaitNewerCatalog(ctx)
 		}
 	}
-	return nil, err
+	return nil, cr.nameOwnShard(err)
 }
 
 // catchUpWith makes sure that this node's catalog is at least as new as a cursor. It returns feed.ErrExpired if the

@@ -53,7 +53,7 @@ func (cr *clusterReader) openView(ctx context.Context, c contract.Consistency) (
 	}
 	own, err := cr.servingView(ctx, g, c)
 	if err != nil {
-		return nil, err
+		return nil, cr.nameOwnShard(err)
 	}
 	return cr.clusterView(ctx, c, own), nil
 }

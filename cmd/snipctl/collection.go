@@ -287,7 +287,7 @@ func (a *app) embeddingProgress(ctx context.Context, cl *client.Client, c *wire.
 	var parts []*wire.Embedding
 	for _, leader := range a.leaderAddresses(ctx, cl) {
 		_ = a.once(ctx, leader, func(ctx context.Context, cl *client.Client) error {
-			told, _, err := cl.GetCollection(ctx, c.Name)
+			told, _, err := cl.GetCollection(ctx, c.Name, progressRead)
 			if err == nil && told.Embedding != nil {
 				parts = append(parts, told.Embedding)
 			}

@@ -108,7 +108,7 @@ func (a *app) examine(ctx context.Context) []doctor.Check {
 	checks = append(checks, doctor.IDs(status)...)
 	checks = append(checks, doctor.Versions(status, version))
 	checks = append(checks, a.idIndexChecks(ctx, views)...)
-	checks = append(checks, a.listChecks(ctx, views)...)
+	checks = append(checks, a.listChecks(ctx, views, doctor.Worst(checks) == doctor.Fail)...)
 	var members []string
 	for _, n := range status.Nodes {
 		if n.ID != "?" {
@@ -290,31 +290,30 @@ func (a *app) idIndexChecks(ctx context.Context, views []view) []doctor.Check {
 	})
 }
 
-// listChecks reports on the collections and the tokens, as the first node that has answered lists them.
-func (a *app) listChecks(ctx context.Context, views []view) []doctor.Check {
+// listChecks reports on the collections and the tokens, as the first node that has answered lists them. A cluster
+// that is failing may have no majority, so the node then lists what it has instead of waiting for a leader.
+func (a *app) listChecks(ctx context.Context, views []view, failing bool) []doctor.Check {
 	i := slices.IndexFunc(views, func(v view) bool { return v.err == nil })
 	if i < 0 {
 		return nil
 	}
 	endpoint := views[i].endpoint
-	return append(a.checkAt(ctx, "collections", endpoint, checkCollections),
-		a.checkAt(ctx, "tokens", endpoint, checkTokens)...)
-}
-
-func checkCollections(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
-	all, err := allCollections(ctx, cl)
-	if err != nil {
-		return nil, err
+	level := remote.Linearizable
+	if failing {
+		level = client.WithConsistency(client.Local())
 	}
-	return doctor.Collections(all.Items), nil
-}
-
-func checkTokens(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
-	all, _, err := cl.Tokens(ctx)
-	if err != nil {
-		return nil, err
+	collections := func(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
+		all, err := allCollections(ctx, cl, level)
+		return doctor.Collections(all.Items), err
 	}
-	return doctor.Tokens(len(all.Items)), nil
+	tokens := func(ctx context.Context, cl *client.Client) ([]doctor.Check, error) {
+		all, _, err := cl.Tokens(ctx, level)
+		if err != nil {
+			return nil, err
+		}
+		return doctor.Tokens(len(all.Items)), nil
+	}
+	return append(a.checkAt(ctx, "collections", endpoint, collections), a.checkAt(ctx, "tokens", endpoint, tokens)...)
 }
 
 // metricsOf fetches the metrics of an endpoint, and returns their checks and their values.

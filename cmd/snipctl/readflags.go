@@ -90,16 +90,17 @@ type readFlags struct {
 	consistency  string
 	maxStaleness time.Duration
 	minIndex     uint64
+	isSet        func(flag string) bool
 }
 
-// add declares the flags. Commands default to linearizable. The API's default, session, wouldn't
-// show what an earlier snipctl has written through another node.
+// add declares the flags, with a default level.
 func (r *readFlags) add(cmd *cobra.Command, level string) {
 	f := cmd.Flags()
+	r.isSet = f.Changed
 	f.Var(oneOf(&r.consistency, level, "local", "bounded", "session", "linearizable"), "consistency",
 		"local, bounded, session or linearizable")
 	f.DurationVar(&r.maxStaleness, "max-staleness", time.Second, "with --consistency bounded: how old the data may be")
-	f.Uint64Var(&r.minIndex, "min-index", 0, "with --consistency session: the log index the response must include")
+	f.Uint64Var(&r.minIndex, "min-index", 0, "the log index that the response must include; implies --consistency session")
 }
 
 func (r *readFlags) options() []client.ReadOption {
@@ -107,6 +108,9 @@ func (r *readFlags) options() []client.ReadOption {
 }
 
 func (r *readFlags) level() client.Consistency {
+	if r.minIndex > 0 && !r.isSet("consistency") {
+		return client.AtIndex(r.minIndex)
+	}
 	switch r.consistency {
 	case "local":
 		return client.Local()

@@ -160,6 +160,9 @@ func endpointOf(views []view, status *wire.Status, node string) string {
 	return ""
 }
 
+// progressRead asks a leader for the progress of its own shard, without waiting for the leaders of the others.
+var progressRead = client.WithConsistency(client.AtIndex(0))
+
 func (a *app) embeddingAt(ctx context.Context, endpoint string) []embeddingStatus {
 	if endpoint == "" {
 		return nil
@@ -167,7 +170,7 @@ func (a *app) embeddingAt(ctx context.Context, endpoint string) []embeddingStatu
 	var waiting []embeddingStatus
 	_ = a.once(ctx, endpoint, func(ctx context.Context, cl *client.Client) error {
 		for cursor := ""; ; {
-			page, _, err := cl.ListCollections(ctx, 0, cursor)
+			page, _, err := cl.ListCollections(ctx, 0, cursor, progressRead)
 			if err != nil {
 				return err
 			}

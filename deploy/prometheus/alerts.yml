@@ -134,7 +134,7 @@ groups:
           runbook_url: deploy/manual/ALERTS.md#snipdbfollowerlagging
       - alert: SnipdbStaleNode
         # The node is lagging or can't reach the leader: see [SnipdbFollowerLagging](#snipdbfollowerlagging) and
-        # [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). `bounded` reads fail here meanwhile.
+        # [SnipdbNodeSeesNoLeader](#snipdbnodeseesnoleader). Default reads wait or fail here meanwhile.
         expr: snipdb_cluster_staleness_seconds > 5 or snipdb_cluster_staleness_seconds == -1
         for: 1m
         labels:

@@ -13,7 +13,7 @@ import (
 )
 
 // Consistency is how fresh a read must be. Use Local, Bounded, AtIndex or
-// Linearizable; with the zero value the node uses its default.
+// Linearizable; with the zero value in WithConsistency, the node uses its default.
 type Consistency struct {
 	// Level is "local", "bounded", "session" or "linearizable".
 	Level string
@@ -36,13 +36,21 @@ func Local() Consistency { return Consistency{Level: LevelLocal} }
 // Bounded reads a state that is at most d old.
 func Bounded(d time.Duration) Consistency { return Consistency{Level: LevelBounded, MaxStaleness: d} }
 
-// AtIndex reads a state that includes the log entry with the given index, usually
-// the Meta.Index of an earlier call.
+// AtIndex is the level "session". It reads a state that includes the client's own writes, and the log entry with the
+// given index, which may be 0 or the Meta.Index of another client's call.
 func AtIndex(index uint64) Consistency { return Consistency{Level: LevelSession, MinIndex: index} }
 
 // Linearizable reads a state that includes every write acknowledged before the read
-// began.
+// began. It is the default.
 func Linearizable() Consistency { return Consistency{Level: LevelLinearizable} }
+
+// level returns the level that c asks for, or "". MinIndex alone means "session".
+func (c Consistency) level() string {
+	if c.Level == "" && c.MinIndex > 0 {
+		return LevelSession
+	}
+	return c.Level
+}
 
 func (c Consistency) validate() error {
 	switch c.Level {
@@ -59,7 +67,7 @@ func (c Consistency) validate() error {
 
 // addTo sets the query parameters. Without a level, the node uses its default.
 func (c Consistency) addTo(q url.Values) {
-	switch c.Level {
+	switch c.level() {
 	case LevelBounded:
 		q.Set(wire.ParamMaxStaleness, c.MaxStaleness.String())
 	case LevelSession:
@@ -67,7 +75,7 @@ func (c Consistency) addTo(q url.Values) {
 	case "":
 		return
 	}
-	q.Set(wire.ParamConsistency, c.Level)
+	q.Set(wire.ParamConsistency, c.level())
 }
 
 // callConfig holds the options of one call.
@@ -118,7 +126,7 @@ const (
 	AsBase64  = "base64"
 )
 
-// WithConsistency sets the consistency of a read, overriding the session's. Status,
+// WithConsistency sets the consistency of a read, overriding Options.Consistency. Status,
 // Members and Consistency report what one node knows and don't accept it.
 func WithConsistency(c Consistency) ReadOption {
 	return readOption(func(cfg *callConfig) { cfg.consistency, cfg.hasConsistency = c, true })

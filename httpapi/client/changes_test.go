@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,8 +24,9 @@ type feedStep struct {
 func serveFeed(t *testing.T, steps ...feedStep) *script {
 	return &script{serve: func(n int, w http.ResponseWriter, r *http.Request) error {
 		step := steps[min(n, len(steps))-1]
-		if r.URL.Path != "/v1/collections/c/changes" || r.URL.RawQuery != step.query {
-			t.Errorf("request %d is %s, want the query %s", n, r.URL, step.query)
+		query := strings.TrimSuffix("consistency=linearizable&"+step.query, "&")
+		if r.URL.Path != "/v1/collections/c/changes" || r.URL.RawQuery != query {
+			t.Errorf("request %d is %s, want the query %s", n, r.URL, query)
 		}
 		switch {
 		case step.code != "":

@@ -14,7 +14,7 @@ import (
 // Client is a client of one cluster.
 type Client struct {
 	core *core
-	// session is the state that reads must include by default: this client's own
+	// session is the state that reads at the level "session" must include: this client's own
 	// writes or, in a Session, everything the session has seen.
 	session *sessionState
 }

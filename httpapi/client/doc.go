@@ -25,9 +25,8 @@
 //
 // # Freshness
 //
-// By default a read sees all earlier writes of the same Client, whichever node
-// answers. Writes of other clients may become visible later. In a Session, reads
-// also never go back in time. WithConsistency overrides both.
+// By default a read sees every acknowledged write, whichever node answers.
+// Options.Consistency asks for less in all reads, and WithConsistency in one.
 //
 // # Search
 //

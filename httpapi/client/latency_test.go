@@ -19,7 +19,7 @@ import (
 // illness is how a node of a timedCluster behaves.
 type illness struct {
 	distance  time.Duration // delays every response
-	lag       time.Duration // delays requests that have a min_index
+	lag       time.Duration // delays requests that name a consistency
 	work      time.Duration // delays everything but probes
 	old       bool          // /readyz takes no parameters
 	forgotten bool          // calls hang until the idle connections are closed
@@ -90,7 +90,7 @@ func (c *timedCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		writeProblem(w, wire.CodeNotReady, "", 0, "")
 	case ill.forgotten && !isProbe:
 		wait = time.Hour
-	case !r.URL.Query().Has(wire.ParamMinIndex):
+	case !r.URL.Query().Has(wire.ParamConsistency):
 	case ill.old && isProbe:
 		w.WriteHeader(http.StatusBadRequest)
 	case ill.lag > timeout:
@@ -108,12 +108,12 @@ func (c *timedCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-// timeReads makes session reads, 100 ms apart, and returns the sum of their times.
+// timeReads makes default reads, 100 ms apart, and returns the sum of their times.
 func timeReads(t *testing.T, cl *Client, count int) (sum time.Duration) {
 	t.Helper()
 	for range count {
 		begun := time.Now()
-		if _, _, err := cl.GetDocument(t.Context(), "c", "d", WithConsistency(AtIndex(7))); err != nil {
+		if _, _, err := cl.GetDocument(t.Context(), "c", "d"); err != nil {
 			t.Fatal(err)
 		}
 		sum += time.Since(begun)

@@ -36,6 +36,9 @@ const (
 type Options struct {
 	// Token is the bearer token, empty for none.
 	Token string
+	// Consistency is that of the reads that name none. The zero value means Linearizable. Near a far read replica,
+	// AtIndex(0) spares most reads the round trip to the leader.
+	Consistency Consistency
 	// HTTPClient sends the requests; nil means a suitable default, which honors
 	// HTTPS_PROXY, HTTP_PROXY and NO_PROXY. The client never follows redirects,
 	// whatever its CheckRedirect says.
@@ -120,6 +123,9 @@ func (o Options) withDefaults() Options {
 	orDuration(&o.AttemptTimeout, o.Timeout/3)
 	orDuration(&o.BaseBackoff, DefaultBaseBackoff)
 	orDuration(&o.MaxBackoff, max(DefaultMaxBackoff, o.BaseBackoff))
+	if o.Consistency.level() == "" {
+		o.Consistency = Linearizable()
+	}
 	if o.MaxAttempts == 0 {
 		o.MaxAttempts = DefaultMaxAttempts
 	}
@@ -153,7 +159,7 @@ func orDuration(v *time.Duration, def time.Duration) {
 // Validate returns all invalid options as one joined error.
 func (o Options) Validate() error {
 	o = o.withDefaults()
-	var problems []error
+	problems := []error{o.Consistency.validate()}
 	bad := func(is bool, format string, args ...any) {
 		if is {
 			problems = append(problems, fmt.Errorf("client: option "+format, args...))

@@ -35,11 +35,12 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	cl.GetDocument(ctx, "c", "d", OwnedBy((*wire.Owner)(nil).OrAny()))
 	cl.DeleteSnippet(ctx, "c", "d", 0, by)
 	cl.PutDocument(ctx, "c", "d", wire.DocumentInput{}, by, NoCreateCollection())
-	sent("GET docs/d?"+query, "GET docs/d? ", "DELETE docs/d/snippets/0?"+query,
+	const level = "consistency=linearizable"
+	sent("GET docs/d?"+level+"&"+query, "GET docs/d?"+level+" ", "DELETE docs/d/snippets/0?"+query,
 		"PUT docs/d?create_collection=false {"+body+"}")
 
 	cl.ListUsage(ctx, "c", UsageQuery{Owner: owner, Limit: 1, Cursor: "x"})
-	sent("GET usage?cursor=x&limit=1&" + query)
+	sent("GET usage?" + level + "&cursor=x&limit=1&" + query)
 
 	ops := []wire.Operation{{Op: "a", ID: "d"}, {Op: "b", ID: "d", Owner: other}, {Op: "c"}}
 	cl.Batch(ctx, "c", ops, by)
@@ -54,7 +55,7 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 		t.Errorf("export: %+v, %v", sum, err)
 	}
 	cl.Import(ctx, "c", strings.NewReader("{}"), ImportOptions{NoCreateCollection: true})
-	sent("GET export?after=d&after_owner_id=p&after_owner_type=t ", "POST import?create_collection=false ")
+	sent("GET export?after=d&after_owner_id=p&after_owner_type=t&"+level+" ", "POST import?create_collection=false ")
 
 	// Two different owners are a mistake, and nothing is sent.
 	_, _, putErr := cl.PutDocument(ctx, "c", "d", wire.DocumentInput{Owner: other}, by)

@@ -203,8 +203,8 @@ func TestRequests(t *testing.T) {
 		}
 		r := got[0]
 		target := r.path
-		if r.query != "" {
-			target += "?" + r.query
+		if query := strings.Trim(strings.Replace(r.query+"&", "consistency=linearizable&", "", 1), "&"); query != "" {
+			target += "?" + query
 		}
 		if text := r.method + " " + target + " " + r.body; text != tc.want {
 			t.Errorf("sent %s\nwant %s", text, tc.want)

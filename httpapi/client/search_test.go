@@ -11,7 +11,7 @@ import (
 )
 
 // A search is a POST but is treated as a read: it is retried on another node, has no
-// idempotency key, and uses the session's consistency.
+// idempotency key, and uses the client's consistency.
 func TestSearchIsRetriedLikeARead(t *testing.T) {
 	c := newFakeCluster(t, 3)
 	s := c.client(nil).NewSession()
@@ -42,7 +42,7 @@ func TestSearchIsRetriedLikeARead(t *testing.T) {
 	nodes := map[string]bool{}
 	for _, r := range c.requests()[1:] {
 		nodes[r.node] = true
-		if r.query != "cluster_id=c1&consistency=session&min_index=1" || r.key != "" || r.body != `{"text":"x"}` {
+		if r.query != "cluster_id=c1&consistency=linearizable" || r.key != "" || r.body != `{"text":"x"}` {
 			t.Errorf("sent %+v", r)
 		}
 	}

@@ -3,16 +3,15 @@ package client
 import (
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"sync"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Session is a Client that guarantees read-your-writes and monotonic reads on any
-// node: each read sees at least what earlier calls of the session wrote or saw. It is
-// safe for concurrent use and need not be closed.
+// Session is a Client that guarantees read-your-writes and monotonic reads on any node, even if Options.Consistency
+// asks for less than Linearizable: each read sees at least what earlier calls of the session wrote or saw. It is safe
+// for concurrent use and need not be closed.
 //
 // A session belongs to the cluster that answers first. If a response comes from a
 // different cluster, the call fails with an error matching IsWrongCluster, even if it
@@ -35,6 +34,16 @@ func (s *Session) Cluster() string { cluster, _ := s.session.get(); return clust
 // Close does nothing. The underlying Client stays open.
 func (s *Session) Close() {}
 
+// defaultConsistency returns the consistency of a read that names none.
+func (c *Client) defaultConsistency() Consistency {
+	want := c.core.opts.Consistency
+	mayGoBack := want.Level == LevelLocal || want.Level == LevelBounded
+	if mayGoBack && !c.session.ownWrites {
+		return AtIndex(0)
+	}
+	return want
+}
+
 // sessionState tracks what the calls of a Session, or of a plain Client, have seen.
 type sessionState struct {
 	// ownWrites is set for a plain Client: it tracks only writes and accepts a change
@@ -56,18 +65,6 @@ func (s *sessionState) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cluster, s.index = "", 0
-}
-
-// addTo adds the query parameters that require the session's index, if it has seen anything.
-func (s *sessionState) addTo(q url.Values) {
-	cluster, index := s.get()
-	if index == 0 {
-		return
-	}
-	AtIndex(index).addTo(q)
-	if cluster != "" {
-		q.Set(wire.ParamClusterID, cluster)
-	}
 }
 
 // observe updates the session from a response, successful or not. It returns an error

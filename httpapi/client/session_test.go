@@ -44,11 +44,51 @@ func TestStatusCallsRejectConsistency(t *testing.T) {
 	}
 }
 
-// Without a session, a read sees this client's own writes, but need not see what earlier
-// reads saw.
+func atSession(o *Options) { o.Consistency = AtIndex(0) }
+
+func TestTheLevelOfARead(t *testing.T) {
+	const ownWrite = "cluster_id=c1&consistency=session&min_index=1"
+	for name, tc := range map[string]struct {
+		setting   Consistency
+		inSession bool
+		call      []ReadOption
+		want      string
+	}{
+		"by default":         {want: "cluster_id=c1&consistency=linearizable"},
+		"in a session":       {inSession: true, want: "cluster_id=c1&consistency=linearizable"},
+		"set once":           {setting: Bounded(time.Second), want: "cluster_id=c1&consistency=bounded&max_staleness=1s"},
+		"too low a setting":  {setting: Local(), inSession: true, want: ownWrite},
+		"session by name":    {call: []ReadOption{WithConsistency(AtIndex(0))}, want: ownWrite},
+		"only a later index": {setting: Consistency{MinIndex: 9}, want: "cluster_id=c1&consistency=session&min_index=9"},
+		"the node's default": {call: []ReadOption{WithConsistency(Consistency{})}, want: ""},
+		"the call wins": {
+			setting: Local(), call: []ReadOption{WithConsistency(Linearizable())}, want: "consistency=linearizable",
+		},
+	} {
+		c := newFakeCluster(t, 1)
+		cl := c.client(func(o *Options) { o.Consistency = tc.setting })
+		if tc.inSession {
+			cl = cl.NewSession().Client
+		}
+		if _, _, err := cl.PutDocument(t.Context(), "c", "d", content("x")); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := cl.GetDocument(t.Context(), "c", "d", tc.call...); err != nil {
+			t.Fatal(err)
+		}
+		if got := c.lastQuery().Encode(); got != tc.want {
+			t.Errorf("%s: asked for %q, want %q", name, got, tc.want)
+		}
+	}
+	if _, err := New([]string{"localhost:1"}, Options{Consistency: Consistency{Level: "strong"}}); err == nil {
+		t.Error("an unknown level was accepted")
+	}
+}
+
+// At the level session, a read sees this client's own writes, but need not see what earlier reads saw.
 func TestClientReadsItsOwnWrites(t *testing.T) {
 	c := newFakeCluster(t, 2)
-	cl := c.client(nil)
+	cl := c.client(atSession)
 	reads := func(want string) {
 		t.Helper()
 		if _, _, err := cl.GetDocument(t.Context(), "c", "d"); err != nil && !IsNotFound(err) {
@@ -64,7 +104,7 @@ func TestClientReadsItsOwnWrites(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	reads("")
+	reads("consistency=session&min_index=0")
 	write()
 	reads("cluster_id=c1&consistency=session&min_index=1")
 	c.with(func() { c.index = 50 })
@@ -85,12 +125,12 @@ func TestClientReadsItsOwnWrites(t *testing.T) {
 
 func TestSessionConsistency(t *testing.T) {
 	c := newFakeCluster(t, 2)
-	s := c.client(nil).NewSession()
+	s := c.client(atSession).NewSession()
 	// Nothing seen yet, so no minimum index.
 	if _, _, err := s.GetDocument(t.Context(), "c", "d"); !IsNotFound(err) {
 		t.Fatal(err)
 	}
-	if q := c.lastQuery(); len(q) != 0 {
+	if q := c.lastQuery(); q.Get("min_index") != "0" || q.Has("cluster_id") {
 		t.Fatalf("the first read asked for %v", q)
 	}
 	for want := uint64(1); want <= 3; want++ {
@@ -192,7 +232,7 @@ func TestSessionDetectsAnotherCluster(t *testing.T) {
 
 func TestSessionIsResetOnWrongCluster(t *testing.T) {
 	c := newFakeCluster(t, 1)
-	s := c.client(nil).NewSession()
+	s := c.client(atSession).NewSession()
 	s.session.cluster, s.session.index = "old", 7
 	c.setHook(once(isMethod(http.MethodGet), func(n *fakeNode, w http.ResponseWriter, _ *http.Request, _ []byte) {
 		n.problem(w, wire.CodeWrongCluster, "", 0)

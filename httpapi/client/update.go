@@ -25,7 +25,8 @@ func (c *Client) UpdateOwnedDocument(
 	ctx, cancel := context.WithTimeout(ctx, c.core.opts.Timeout)
 	defer cancel()
 	for pause := time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
-		doc, meta, err := c.GetDocument(ctx, coll, id, OwnedBy(owner))
+		// A stale read would fail the patch's condition again and again.
+		doc, meta, err := c.GetDocument(ctx, coll, id, OwnedBy(owner), WithConsistency(Linearizable()))
 		if err != nil {
 			return nil, meta, err
 		}

@@ -1,6 +1,6 @@
 // A collection: its newest documents, or what a search finds in it.
 
-import { ask, at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
+import { at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
 import { hasOwnVectors, hasPoints, loadSettings, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
@@ -8,6 +8,7 @@ import * as filters from "./filter.js";
 import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
 import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
 import { resting } from "./live.js";
+import { read } from "./reads.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
 
@@ -167,7 +168,7 @@ export function collectionPage(name, params, tools) {
   }
 
   /** @param {SearchRequest} json @param {AbortSignal} signal @returns {Promise<SearchResult>} */
-  const find = (json, signal) => ask(at(name, "search"), { method: "POST", signal, json });
+  const find = (json, signal) => read(at(name, "search"), { method: "POST", signal, json });
 
   /** The fields of every search. */
   function common() {
@@ -212,7 +213,7 @@ export function collectionPage(name, params, tools) {
       at(name, "docs", model.id, "snippets", model.index) +
       query({ ...ownedBy(model.owner), with_embeddings: "true" });
     /** @type {import("./api.js").Snippet} */
-    const { content, vector } = await ask(path, { signal });
+    const { content, vector } = await read(path, { signal });
     model.content = content;
     const words = [...content].slice(0, likeCharacters).join("");
     const by = vector ? { vector } : { text: words, syntax: "plain", typos: false, understand: false };
@@ -234,8 +235,8 @@ export function collectionPage(name, params, tools) {
     // Proxies refuse a request line of more than 8 KiB, so a long filter goes into the body.
     /** @type {import("./api.js").Page<Document>} */
     const page = await (whole.length <= 7000
-      ? ask(at(name, "docs") + whole, { signal })
-      : ask(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
+      ? read(at(name, "docs") + whole, { signal })
+      : read(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
     await learnFacts(page.items.filter((one) => !one.title || hasLink(one)), further, signal);
     result = undefined;
     cursor = page.next_cursor;

@@ -4,6 +4,7 @@ import { ask, at, Failure, query } from "./api.js";
 import { h } from "./draw.js";
 import { bytes, count, counted, span } from "./format.js";
 import { live, resting } from "./live.js";
+import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Collection} Collection */
 
@@ -46,7 +47,7 @@ export async function load(progress) {
   try {
     for (let cursor; ;) {
       /** @type {import("./api.js").Page<Collection>} */
-      const page = await ask(`v1/collections${query({ limit: perPage, cursor })}`);
+      const page = await read(`v1/collections${query({ limit: perPage, cursor })}`);
       if (time !== times) return;
       for (const one of page.items) {
         keep(one);
@@ -69,7 +70,7 @@ export async function load(progress) {
 
 /** Reads one collection. @param {string} name @returns {Promise<Collection>} */
 async function loadOne(name) {
-  const one = await ask(at(name));
+  const one = await read(at(name));
   keep(one);
   return one;
 }
@@ -86,7 +87,7 @@ export async function loadSettings(name) {
   }
   // Such a token gets the settings only in response to a PUT. An empty one changes nothing, but would create a missing
   // collection, so a read has to succeed first.
-  await ask(at(name, "docs") + query({ limit: 1, consistency: "linearizable" }));
+  await ask(at(name, "docs") + query({ limit: 1 }));
   return { ...(await ask(at(name), { method: "PUT", json: {} })), uncounted: true };
 }
 

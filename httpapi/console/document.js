@@ -14,6 +14,7 @@ import { ago, counted, exactlyAhead, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 import { isObject, parseExactly, patchFor, print, userFields } from "./metadata.js";
+import { sendRead } from "./reads.js";
 
 /** @typedef {import("./main.js").Page} Page */
 /** @typedef {import("./main.js").Tools} Tools */
@@ -180,10 +181,9 @@ export function documentPage(collection, id, params, tools) {
 
   /** Reads the document without its snippets. */
   async function find() {
+    const response = await sendRead(at(collection, "docs") + query({ id, ...ownedBy(owner) }));
     /** @type {import("./api.js").Page<Document>} */
-    const { items } = await askExactly(
-      at(collection, "docs") + query({ id, ...ownedBy(owner), consistency: "linearizable" }),
-    );
+    const { items } = parse(response.text, parseExactly);
     // A page that has shown an ownerless document must never turn to an owner's document with the same id.
     const matching = doc && !owner ? items.filter((one) => !one.owner) : items;
     const head = matching.length === 1 ? matching[0] : matching.find((one) => !one.owner);
@@ -200,8 +200,8 @@ export function documentPage(collection, id, params, tools) {
 
   /** Reads some snippets. @param {string | undefined} from @param {number} limit */
   async function piece(from, limit) {
-    const parameters = { ...ownedBy(owner), limit, cursor: from, consistency: "linearizable" };
-    const response = await send(at(collection, "docs", id, "snippets") + query(parameters));
+    const parameters = { ...ownedBy(owner), limit, cursor: from };
+    const response = await sendRead(at(collection, "docs", id, "snippets") + query(parameters));
     const page = /** @type {import("./api.js").Page<Snippet>} */ (response.json());
     return { ...page, revision: revisionOf(response) };
   }

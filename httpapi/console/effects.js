@@ -30,7 +30,7 @@ async function onVector(collection, doc, index) {
   const unfound = "Searches by vector don't find this text until your program sends one.";
   if (index < 0) return hasOwnVectors(settings) ? [`The new snippet has no vector. ${unfound}`] : [];
   // Only a response with the vector says who has made it.
-  const parameters = { ...ownedBy(doc.owner), with_embeddings: "true", consistency: "linearizable" };
+  const parameters = { ...ownedBy(doc.owner), with_embeddings: "true" };
   /** @type {import("./api.js").Snippet} */
   const snippet = await ask(at(collection, "docs", doc.id, "snippets", index) + query(parameters));
   if (!snippet.embedded) return [];

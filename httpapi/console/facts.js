@@ -2,7 +2,8 @@
 // versions of replaced facts. The console asks the node which documents are former versions, and never decides that
 // itself.
 
-import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
+import { at, documentKey, Failure, ownedBy, query } from "./api.js";
+import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Document} Document */
 /** @typedef {import("./api.js").Hit} Hit */
@@ -64,7 +65,7 @@ export async function loadFacts(collection, documents, filter, signal) {
   /** @param {object} json */
   async function recall(json) {
     /** @type {{ facts: Fact[] }} */
-    const { facts } = await ask(at(collection, "recall"), {
+    const { facts } = await read(at(collection, "recall"), {
       method: "POST",
       json: { ...json, max_text_bytes: textBytes },
       signal,
@@ -118,7 +119,7 @@ export async function loadFormerVersions(collection, doc) {
   let cursor;
   do {
     /** @type {import("./api.js").Page<Document>} */
-    const page = await ask(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, cursor }));
+    const page = await read(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, cursor }));
     const facts = await loadFacts(collection, page.items);
     former.push(...page.items.flatMap((one) => facts.get(documentKey(one)) ?? []));
     cursor = page.next_cursor;

@@ -2,6 +2,7 @@
 
 import { access, ask, Failure, query, send } from "./api.js";
 import { counters, rates } from "./metrics.js";
+import { beginOutage } from "./reads.js";
 
 /** @typedef {import("./api.js").Status} Status */
 /** @typedef {{ time: number } & import("./metrics.js").Rates} Sample */
@@ -44,6 +45,7 @@ async function refresh() {
     const response = await send("v1/cluster/status", { seconds: 5 });
     live.node = response.headers.get("X-Snipdb-Node") ?? live.node;
     live.status = response.json();
+    if (!live.status?.leader) void beginOutage("readyz?consistency=linearizable");
     const text = await (
       await send(`metrics?${families.map((f) => `name[]=${f}`).join("&")}`, { seconds: 5 })
     ).text;

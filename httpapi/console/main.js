@@ -11,6 +11,7 @@ import { importing } from "./import.js";
 import { live, watch } from "./live.js";
 import { login } from "./login.js";
 import { lost, state } from "./nodes.js";
+import { outage } from "./reads.js";
 
 /** @typedef {import("./draw.js").Child} Child */
 /**
@@ -149,7 +150,7 @@ function frame() {
     h(
       "main",
       { id: "main", tabindex: -1 },
-      access.needed ? login(signedIn) : [lost(), h("div", { key: place.path.join("/") }, page?.view())],
+      access.needed ? login(signedIn) : [lost() || localData(), h("div", { key: place.path.join("/") }, page?.view())],
     ),
     h("p.message", { role: "status", class: message ? "on" : "" }, message),
     open?.view(),
@@ -157,6 +158,15 @@ function frame() {
     dialogs.asked(),
   ];
 }
+
+/** Says that the page may lack writes. */
+const localData = () =>
+  outage.active &&
+  h(
+    "aside.banner",
+    { role: "status" },
+    "No leader can confirm what you see. This is local data, which may lack the newest writes.",
+  );
 
 /** The cluster's health, in the header of every page. */
 function health() {
@@ -247,6 +257,7 @@ function onDrag(event) {
   if (event.type === "drop" && !access.needed) void dropped(event.dataTransfer).then(add);
 }
 
+outage.changed = () => (outage.active ? redraw() : refresh());
 const again = watch(redraw);
 addEventListener("hashchange", () => route());
 addEventListener("keydown", onKey);

@@ -1,8 +1,9 @@
 // How much each owner stores in a collection, and how much of the quota that is.
 
-import { ask, at, Failure, query } from "./api.js";
+import { at, Failure, query } from "./api.js";
 import { h } from "./draw.js";
 import { bytes, count, ownerName } from "./format.js";
+import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Usage} Usage */
 
@@ -31,7 +32,7 @@ export function usage(collection, redraw, narrow) {
     try {
       const parameters = { limit: perPage, cursor: further ? cursor : undefined };
       /** @type {import("./api.js").Page<Usage>} */
-      const page = await ask(at(collection, "usage") + query(parameters));
+      const page = await read(at(collection, "usage") + query(parameters));
       [rows, cursor, failure] = [further ? [...rows, ...page.items] : page.items, page.next_cursor, undefined];
     } catch (error) {
       if (!(error instanceof Failure)) throw error;

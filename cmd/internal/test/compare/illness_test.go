@@ -87,19 +87,25 @@ func killedLeader(tb testing.TB, s system, report reportFunc) {
 	strike(tb, s, 0, syscall.SIGKILL, "killed leader", report)
 }
 
-// strike starts three voters, and sends a signal to voters[voter]. It reports the longest pause of the writes at
-// the third voter, which is healthy. For snipdb, it also reports how long the Go client is held up.
+// strike starts three voters, and sends a signal to voters[voter]. It reports the longest pauses of the writes and
+// the reads at the third voter, which is healthy. For snipdb, it also reports how long the Go client is held up.
 func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what string, report reportFunc) {
 	voters := s.startVoters(tb, 3)
 	var turn func() error
 	if s == (snipdbSystem{}) {
 		turn = goClientTurn(tb, voters)
 	}
+	stored := newKey()
+	if err := s.put(voters[2], stored, attemptLimit); err != nil {
+		tb.Fatal(err)
+	}
 	voters[voter].signal(tb, signal)
-	var writes calls
-	var writing sync.WaitGroup
+	var writes, reads calls
+	var running sync.WaitGroup
 	write := func() error { return s.put(voters[2], newKey(), failoverAttemptLimit) }
-	writing.Go(func() { writes = repeat(2, 50*time.Millisecond, write) })
+	read := func() error { return s.read(voters[2], stored, failoverAttemptLimit) }
+	running.Go(func() { writes = repeat(2, 50*time.Millisecond, write) })
+	running.Go(func() { reads = repeat(2, 50*time.Millisecond, read) })
 	if turn != nil {
 		turns := repeat(1, 200*time.Millisecond, turn)
 		if turns.failure != nil {
@@ -107,8 +113,9 @@ func strike(tb testing.TB, s system, voter int, signal syscall.Signal, what stri
 		}
 		report(what+": seconds for which the Go client is held up", seconds(turns.heldUp))
 	}
-	writing.Wait()
+	running.Wait()
 	report(what+": longest pause of writes at a healthy node, in seconds", seconds(writes.longestPause()))
+	report(what+": longest pause of reads at a healthy node, in seconds", seconds(reads.longestPause()))
 }
 
 // fiveVoters kills the leader of five voters, of which another one is frozen. It reports the median of five clusters.

@@ -27,6 +27,8 @@ type system interface {
 	// startWithLearner starts one voter, and a learner at the other end of a link.
 	startWithLearner(tb testing.TB, link farLink) (leader, learner member)
 	put(at member, key string, limit time.Duration) error
+	// read reads a key with the system's default consistency, which is linearizable in both.
+	read(at member, key string, limit time.Duration) error
 	// readLocally returns an error unless a node's own state has a key.
 	readLocally(at member, key string) error
 }
@@ -134,6 +136,11 @@ func (snipdbSystem) put(at member, key string, limit time.Duration) error {
 	return err
 }
 
+func (snipdbSystem) read(at member, key string, limit time.Duration) error {
+	_, err := at.send(http.MethodGet, "/v1/collections/bench/docs/"+key, nil, limit)
+	return err
+}
+
 func (snipdbSystem) readLocally(at member, key string) error {
 	_, err := at.send(http.MethodGet, "/v1/collections/bench/docs/"+key+"?consistency=local", nil, attemptLimit)
 	return err
@@ -165,6 +172,11 @@ func (e etcdSystem) startWithLearner(tb testing.TB, link farLink) (leader, learn
 func (etcdSystem) put(at member, key string, limit time.Duration) error {
 	pair := map[string]any{"key": []byte(key), "value": []byte(noteText)}
 	_, err := at.send(http.MethodPost, "/v3/kv/put", pair, limit)
+	return err
+}
+
+func (etcdSystem) read(at member, key string, limit time.Duration) error {
+	_, err := at.send(http.MethodPost, "/v3/kv/range", map[string]any{"key": []byte(key)}, limit)
 	return err
 }
 

@@ -4,16 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -69,7 +64,7 @@ func TestExamplesOfTheUserGuides(t *testing.T) {
 		t.Run(filepath.Base(page), func(t *testing.T) {
 			// The first two addresses, which the examples use, are those of followers.
 			leader := c.Leader()
-			term := newTerminal(t, checkingProxies(t, append(c.Others(leader), leader)))
+			term := newTerminal(t, proctest.URLs(append(c.Others(leader), leader)))
 			term.run(`snipctl collection list | awk 'NR > 1 { print $1 }' | xargs -rn 1 snipctl collection delete --yes`)
 			if page == movingPage {
 				followMovingPage(term, python)
@@ -298,44 +293,4 @@ func (term *terminal) runGo(code string) {
 	term.t.Helper()
 	flags := strings.Join(proctest.BuildFlags(), " ")
 	term.run("cat > main.go <<'END'\n" + code + "END\n" + `go -C "$(realpath deploy)" run ` + flags + ` "$PWD/main.go"`)
-}
-
-// readByPost matches the paths of the reads that have a body.
-var readByPost = regexp.MustCompile(`^/v1/collections/[^/]+/(search|recall|list|count|export)$`)
-
-// checkingProxies returns the URL of a proxy for each node. A read fails the test if it might miss the last write:
-// it must go to the node that acknowledged that write, or ask for more than a session read. The response wouldn't
-// tell, because a follower lags behind only at times, and a search then only finds less.
-func checkingProxies(t *testing.T, nodes []*proctest.Node) (urls []string) {
-	var lastWriters sync.Map // the node of each collection's last write
-	check := func(n *proctest.Node, r *http.Request) {
-		query := r.URL.Query()
-		rest, ours := strings.CutPrefix(r.URL.Path, "/v1/collections/")
-		collection, route, _ := strings.Cut(rest, "/")
-		lastWriter, written := lastWriters.Load(collection)
-		switch {
-		case !ours, route == "docs/-": // the MCP server reads this id only to check a token
-		case r.Method != http.MethodGet && !readByPost.MatchString(r.URL.Path):
-			lastWriters.Store(collection, n)
-		case query.Get("consistency") == "linearizable", query.Has("min_index"), query.Has("cursor"):
-		case written && lastWriter != n:
-			t.Errorf("%s %s may miss the last write, which went to another node", r.Method, r.URL.RequestURI())
-		}
-	}
-	for _, n := range nodes {
-		target, err := url.Parse(n.URL)
-		if err != nil {
-			t.Fatal(err)
-		}
-		proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			check(n, r)
-			// An import responds before it has read its body. Without full duplex, net/http would close the body at
-			// that moment, while the proxy may still be sending it.
-			_ = http.NewResponseController(w).EnableFullDuplex()
-			httputil.NewSingleHostReverseProxy(target).ServeHTTP(w, r)
-		}))
-		t.Cleanup(proxy.Close)
-		urls = append(urls, proxy.URL)
-	}
-	return urls
 }

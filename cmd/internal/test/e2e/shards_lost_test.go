@@ -5,14 +5,17 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"sync"
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // movingNode is a node in this process that keeps its data and gets new addresses with each start.
@@ -134,6 +137,64 @@ func TestADeadShardIsGivenUp(t *testing.T) {
 		if r.path == "/readyz" {
 			wantText(t, string(response.Body), "shard b was removed")
 		}
+	}
+}
+
+// Shard b keeps one of its two voters.
+//
+//test:shards
+func TestOtherOwnersAreReadWhileAShardHasNoMajority(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	b := c.AddShard("b", 2)
+	healthy, remaining := c.Nodes[0], b[0]
+	const owners = 12
+	for i := range owners {
+		healthy.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "word"), nil)
+	}
+	remaining.Must(http.StatusOK, http.MethodGet, docs, nil, nil) // it has all writes
+	b[1].Kill()
+
+	cl, err := client.New([]string{remaining.URL, healthy.URL}, client.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	search := func(at *proctest.Node, query string, in wire.SearchInput) *proctest.Answer {
+		t.Helper()
+		response, err := at.Do(t.Context(), http.MethodPost, "/v1/collections/e2e/search"+query, in, wire.HeaderTimeout, "3s")
+		if err != nil {
+			t.Fatal(err)
+		}
+		return response
+	}
+	all := wire.SearchInput{Text: "word"}
+	for _, n := range []*proctest.Node{remaining, healthy} {
+		wantText(t, string(search(n, "", all).Body), `"no_leader"`, "needs shard b", "consistency=local")
+		if response := search(n, "?consistency=local", all); response.Status != http.StatusOK {
+			t.Errorf("a local search at %s: %s", n.ID, response.Body)
+		}
+	}
+	served := 0
+	for i := range owners {
+		owner := wire.Owner{Type: "agent", ID: fmt.Sprint("a", i)}
+		if command.Slot("e2e", command.OwnerKey(snippet.Owner(owner))) < 128 {
+			continue // b has got the lower half of the slots
+		}
+		served++
+		found, _, err := cl.Search(t.Context(), "e2e", wire.SearchInput{Text: "word", Owners: client.Only([]wire.Owner{owner})})
+		if err != nil || len(found.Hits) != 1 {
+			t.Errorf("owner %d: %+v, %v", i, found, err)
+		}
+	}
+	if served == 0 {
+		t.Error("no owner is in the healthy shard")
+	}
+
+	_, out := snipctl(t, []*proctest.Node{remaining}, "doctor")
+	if skipped := regexp.MustCompile(`(?m)^skip +(collections|tokens) .*`).FindString(out); skipped != "" {
+		t.Errorf("doctor has waited for a leader: %s", skipped)
 	}
 }
 

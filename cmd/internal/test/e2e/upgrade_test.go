@@ -188,11 +188,11 @@ type rollingUpgrade struct {
 // startUpgrade starts a cluster of the old server, and its clients. Nodes that are added later run that server too.
 func startUpgrade(t *testing.T, old, next string, sharded bool) *rollingUpgrade {
 	args := []string{"--tick-interval", "1s"}
-	clients := workload.Options{Rate: 100, Mix: workload.Everything, Shards: true}
+	clients := workload.Options{Rate: 100, Mix: workload.Everything, Shards: true, OlderNodes: true}
 	if !sharded {
 		// With so short a log, the releases send each other snapshots. It would slow a slot migration down too much.
 		args = append(args, "--snapshot-log-bytes", "64KiB", "--trailing-log-bytes", "16KiB")
-		clients = workload.Options{Rate: 300, Mix: workload.OnceHeavy}
+		clients = workload.Options{Rate: 300, Mix: workload.OnceHeavy, OlderNodes: true}
 	}
 	u := &rollingUpgrade{t: t, old: old, next: next}
 	u.cluster = proctest.Start(t, proctest.Options{

@@ -422,6 +422,14 @@ var mutants = []mutant{
 		checks: []check{unit("cluster", "TestOnlyAVoterOfTheTermSparesTheLeaderARound")},
 	},
 	{
+		name:   "read.default_session",
+		breaks: "a read without a level waits only for the writes that went through its node",
+		edits: []edit{
+			replace("httpapi/consistency.go", "case hasIndex:", "case hasIndex || reached():"),
+		},
+		checks: []check{chaos("slow_links", staleRead...)},
+	},
+	{
 		name:   "read.session_unwaited",
 		breaks: "a session read does not wait for the session's index",
 		edits: []edit{

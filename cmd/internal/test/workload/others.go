@@ -55,13 +55,17 @@ func (w *worker) look(o *Op, do readCall) {
 	w.readAt(levels[w.rng.IntN(len(levels))], o, do)
 }
 
-// readAt makes a read at this level from any node, or through the balancer.
+// readAt makes a read at this level from any node, or through the balancer. A linearizable read names no level, so that
+// the checkers see the defaults of the client and of the node.
 func (w *worker) readAt(level client.Consistency, o *Op, do readCall) {
 	o.Level = level.Level
 	o.BoundMs = level.MaxStaleness.Milliseconds()
 	opts := []client.ReadOption{client.OnEndpoint(w.endpoint())}
-	if level.Level != client.LevelSession {
-		opts = append(opts, client.WithConsistency(level)) // else it is the session's own
+	switch {
+	case level.Level != client.LevelLinearizable:
+		opts = append(opts, client.WithConsistency(level))
+	case !w.load.o.OlderNodes && w.rng.IntN(2) == 0:
+		opts = append(opts, client.WithConsistency(client.Consistency{})) // sends no level, like plain HTTP
 	}
 	ctx, cancel := w.callContext(readWait)
 	defer cancel()

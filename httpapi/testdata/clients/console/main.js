@@ -493,6 +493,21 @@ await see(phone, "does not answer");
 await phone.unroute("**/*");
 await phone.getByRole("alert").first().waitFor({ state: "detached" });
 
+// Without a majority, pages show local data and say so.
+await phone.route("**/v1/collections**", (route) =>
+  route.request().url().includes("consistency=local")
+    ? route.continue()
+    : route.fulfill({ status: 503, json: { code: "no_leader", detail: "no leader is known" } }),
+);
+await go(phone, "#/paths?q=boom", "paths");
+await see(phone, "This is local data");
+await phone.locator(".hits h3").first().waitFor();
+await go(phone, "#/paths/file", "File");
+await see(phone, "boom");
+await check(phone, "local data");
+await phone.unrouteAll({ behavior: "wait" });
+await phone.getByText("This is local data").waitFor({ state: "detached" });
+
 // A file that has become shorter.
 await go(page, "#/", "Collections");
 for (const [rows, sync, result] of [
