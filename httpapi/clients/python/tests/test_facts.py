@@ -46,8 +46,15 @@ def test_a_permanent_fact_returns(db: Any) -> None:
     trip = memory.remember("Ben is in Rome.", days=7, replaces=home.id)
     assert (home.returning, trip.returning, trip.to_dict()["returning"]) == ([], [home.id], [home.id])
     assert pickle.loads(pickle.dumps(trip)).returning == [home.id]  # noqa: S301  # the test has made the pickle
-    memory.delete(trip.id)
-    assert [fact.id for fact in memory.recall()] == [home.id]
+    [fact] = pickle.loads(pickle.dumps(memory.recall()))  # noqa: S301
+    assert fact.will_return == [(home.id, "Ben lives in Lyon.")]
+    assert fact.to_dict()["will_return"] == [{"id": home.id, "text": "Ben lives in Lyon."}]
+    later = memory.remember("Ben is in Rome no more.", days=1)
+    assert [similar.will_return[0].id for similar in later.similar if similar.id == trip.id] == [home.id]
+    with pytest.raises(snipdb.Error, match="days"):
+        memory.remember("Ben is in Milan.", replaces=trip.id, keep_permanent=True)
+    assert memory.forget([trip.id, later.id]).kept == [home.id]
+    assert [(fact.id, fact.will_return) for fact in memory.recall()] == [(home.id, [])]
 
 
 def test_keep_permanent_is_sent_with_every_replacement() -> None:
