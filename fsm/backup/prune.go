@@ -21,6 +21,8 @@ type Keep struct {
 	Hourly int  `yaml:"hourly"`
 	Daily  int  `yaml:"daily"`
 	Weekly int  `yaml:"weekly"`
+	// Every is the interval of the schedule. If it is set, the policy also keeps manual backups: see manual.
+	Every time.Duration `yaml:"-"`
 	// Running are the cluster ids of shards that are in use. Each keeps its newest backup in any case.
 	Running []string `yaml:"-"`
 }
@@ -70,7 +72,30 @@ func (k Keep) choose(entries []Entry) (kept map[string]bool, logFrom uint64) {
 			}
 		}
 	}
+	for _, e := range k.manual(entries, kept) {
+		kept[e.key] = true
+	}
 	return kept, logFrom
+}
+
+// manual returns the manual backups that stay, which are those since the oldest backup that the rules have kept.
+//
+// The store doesn't record who made a backup. But the schedule waits for its interval after any backup, so a backup
+// that came sooner was asked for, or repairs a gap. The backup before it stays too, so that the next run sees the same.
+// A manual backup that came no sooner has taken the place of a scheduled one, and counts as that.
+func (k Keep) manual(entries []Entry, kept map[string]bool) (stay []Entry) {
+	olderIsKept := false
+	for i := len(entries) - 1; i > 0; i-- { // oldest first
+		before := entries[i]
+		e := entries[i-1]
+		olderIsKept = olderIsKept || kept[before.key]
+		// The schedule reads the times from the backups' ids, which have whole seconds.
+		pause := e.Taken.Truncate(time.Second).Sub(before.Taken.Truncate(time.Second))
+		if olderIsKept && pause.Abs() < k.Every.Truncate(time.Second) {
+			stay = append(stay, before, e)
+		}
+	}
+	return stay
 }
 
 // idleAfter is how old the newest backup of a cluster is when it counts as idle.

@@ -186,6 +186,16 @@ func TestPruningKeepsWholeSets(t *testing.T) {
 	}
 }
 
+func TestAManualBackupKeepsItsRestorePoint(t *testing.T) {
+	c := simulate(t)
+	for _, pause := range []time.Duration{time.Second, time.Hour, time.Hour, time.Hour} {
+		c.backUpOnRequest(c.shards...) // an hour passes
+		prune(t, c.Store, "d", Keep{Weekly: 4, Every: 2 * time.Hour})
+		c.archive(pause)
+	}
+	c.want(map[string]int{"d": 3, "b": 3}) // the first of the week, the manual one after it, and the newest
+}
+
 // Backups of a single shard don't count towards those to keep, and go once there is a newer backup of all shards.
 func TestIncompleteBackupsDisplaceNoCompleteOnes(t *testing.T) {
 	c := simulate(t)

@@ -573,6 +573,38 @@ func TestKeep(t *testing.T) {
 	}
 }
 
+// The schedule runs for six weeks, and prunes after each of its backups.
+func TestAManualBackupOutlivesEveryOlderScheduledOne(t *testing.T) {
+	keep := Keep{Hourly: 24, Daily: 7, Weekly: 4, Every: time.Hour}
+	now := time.Date(2026, 12, 18, 12, 10, 0, 0, time.UTC)
+	var all []Entry // newest first
+	backUp := func(after time.Duration, key string) {
+		now = now.Add(after)
+		all = slices.Insert(all, 0, Entry{Taken: now, Index: uint64(now.Unix()), key: key})
+	}
+	var manual time.Time
+	hasManual := false
+	for i := range 6 * 7 * 24 {
+		if i == 30 {
+			backUp(20*time.Minute, "manual")
+			manual = now
+		}
+		backUp(keep.Every+time.Second, fmt.Sprint(i))
+		kept, _ := keep.choose(all)
+		all = slices.DeleteFunc(all, func(e Entry) bool { return !kept[e.key] })
+		hasManual = kept["manual"]
+		if oldest := all[len(all)-1]; !hasManual && oldest.Taken.Before(manual) {
+			t.Fatalf("after %d hours the manual backup is pruned, and the one of %v isn't", i, oldest.Taken)
+		}
+		if len(all) > 24+7+4+2 {
+			t.Fatalf("after %d hours, %d backups stay", i, len(all))
+		}
+	}
+	if hasManual {
+		t.Error("the manual backup is never pruned")
+	}
+}
+
 func TestFind(t *testing.T) {
 	s := open(t, "file://"+t.TempDir())
 	start := time.Date(2026, 12, 18, 10, 0, 0, 0, time.UTC)

@@ -427,12 +427,7 @@ func (b *Runner) do(ctx context.Context, in wire.BackupInput) (found []wire.Back
 	}()
 	switch in.Action {
 	case wire.BackupCreate:
-		found, err = b.createAll(ctx, store, in, false, b.progress)
-		if err == nil && b.isScheduled(in.To) {
-			b.warn("this store has a schedule, which may prune this backup as soon as it makes the next one. " +
-				"To keep a backup, make it in another store, such as a subfolder")
-		}
-		return found, err
+		return b.createAll(ctx, store, in, false, b.progress)
 	case wire.BackupVerify:
 		return render(b.verify(ctx, store, in.Backup))
 	case wire.BackupPrune:

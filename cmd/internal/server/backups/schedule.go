@@ -336,6 +336,7 @@ func (s *scheduler) create(
 // prune applies the retention policy to all shards of the cluster.
 func (s *scheduler) prune(ctx context.Context) error {
 	keep := s.Keep
+	keep.Every = s.Every
 	keep.Running = s.tasks.runningShards()
 	idle, err := s.store.Prune(ctx, s.tasks.shards.ClusterID(), keep)
 	s.tasks.idle.Set(float64(len(idle)))

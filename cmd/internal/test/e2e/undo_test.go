@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -10,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
@@ -152,21 +152,45 @@ func TestDeletingAFactSaysHowToDeleteItsFormerVersions(t *testing.T) {
 	}
 }
 
-func TestABackupInTheStoreOfTheScheduleWarnsOfPruning(t *testing.T) {
+func TestTheScheduleKeepsAManualBackup(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	c, store := startWithShare(t, 1)
-	store.waitArchived(c, "first")
-	for to, wantWarning := range map[string]bool{"": true, "file://" + store.link + "/before-upgrade": false} {
-		var task wire.BackupTask
-		proctest.Eventually(t, "the node is free for a backup", func() error {
-			_, out := snipctl(t, c.Nodes, "backup", "create", "-o", "json", "--to", to)
-			return json.Unmarshal([]byte(out), &task)
-		})
-		if warned := strings.Contains(fmt.Sprint(task.Warnings), "prune"); warned != wantWarning {
-			t.Errorf("a backup to %q has the warnings %q", to, task.Warnings)
-		}
+	store := t.TempDir()
+	config := filepath.Join(t.TempDir(), "snipdb.yaml")
+	if err := os.WriteFile(config, []byte("backup: {to: 'file://"+store+"', every: 4s, log_every: 1s}\n"), 0o600); err != nil {
+		t.Fatal(err)
 	}
+	nodes := []*proctest.Node{startNodeOf(t, "n1", "default", "", "--config", config)}
+	nodes[0].WaitReady()
+	var manual wire.Backup
+	proctest.Eventually(t, "a manual backup comes before a scheduled one is due", func() error {
+		before := manual
+		put(nodes[0], fmt.Sprint(time.Now().UnixNano()), "text")
+		manual = backupTask(t, nodes, store, "create").Backups[0]
+		if manual.Taken.Sub(before.Taken.Time) > 2*time.Second {
+			return errNotYet
+		}
+		return nil
+	})
+	var next string // a scheduled backup after it
+	proctest.Eventually(t, "the schedule prunes a later backup of its own", func() error {
+		listed := map[string]bool{}
+		all := backupTask(t, nodes, store, "list").Backups
+		for _, b := range all {
+			listed[b.ID] = true
+		}
+		if !listed[manual.ID] {
+			t.Fatalf("the manual backup %s is pruned: %v", manual.ID, listed)
+		}
+		if next != "" && !listed[next] {
+			return nil
+		}
+		// The first backup of an hour stays.
+		if len(all) > 1 && all[0].ID != manual.ID && all[0].Taken.Hour() == all[1].Taken.Hour() {
+			next = all[0].ID
+		}
+		return errNotYet
+	})
 }
 
 func TestTheRunbookFindsDeletionsInBothLogFormats(t *testing.T) {
