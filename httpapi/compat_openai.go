@@ -19,7 +19,7 @@ type TextEmbedder interface {
 	// Offered returns the name of the embedder that clients mean by a model's name, and the length of its vectors. It
 	// fails if there is none, or if the operator hasn't allowed its use.
 	Offered(model string) (name string, dimensions int, err error)
-	// OfferedNames returns the names of the embedders that Offered accepts, sorted.
+	// OfferedNames returns the names that Offered accepts, sorted.
 	OfferedNames() []string
 	// Embed returns a vector for each text, and the number of tokens that the model has read.
 	Embed(ctx context.Context, name string, texts []string) (vectors []snippet.Vector, tokens int, err error)
@@ -51,7 +51,7 @@ func newOpenAIModel(id string) openAIModel {
 	return openAIModel{ID: id, Object: "model", OwnedBy: "snipdb"}
 }
 
-// listModels lists the embedders that createEmbeddings accepts, which are the same for every token.
+// listModels lists the names that createEmbeddings accepts, which are the same for every token.
 func listModels(c *call) (*reply, error) {
 	list := struct {
 		Object string        `json:"object"`
@@ -112,7 +112,8 @@ func createEmbeddings(c *call) (*reply, error) {
 		return nil, err
 	}
 	if in.Dimensions != nil && *in.Dimensions != dimensions {
-		return nil, apierr.Field("dimensions", "is %d, and the vectors of %q have %d", *in.Dimensions, name, dimensions)
+		return nil, apierr.Field("dimensions", "is %d, and the vectors of %q have %d",
+			*in.Dimensions, in.Model, dimensions)
 	}
 	vectors, tokens, err := c.s.opts.TextEmbedder.Embed(c.ctx(), name, texts)
 	if err != nil {

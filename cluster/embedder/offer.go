@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
@@ -14,43 +16,54 @@ import (
 
 // This file embeds the texts of clients, for applications that store the vectors themselves.
 
-// Offered returns the embedder that a client means, by its name or by that of its model, and the length of its vectors.
-// A model server may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
+// Offered returns the embedder that a client means by one of OfferedNames, and the length of its vectors. A model server
+// may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
 func (e *Embedders) Offered(requested string) (name string, dimensions int, err error) {
-	m := e.models[requested]
-	if m == nil {
-		m = e.offeredByModel(requested)
+	offers := e.offers()
+	if m := offers[requested]; m != nil {
+		return m.name, m.Dimensions, nil
 	}
-	switch {
-	case m == nil:
-		return "", 0, e.unknown(cut(requested, snippet.MaxModelBytes))
-	case !m.offered():
-		return "", 0, fmt.Errorf("the embedder %q calls a model server, which may cost money; "+
-			"to let clients use it, the operator sets embeddings_api: true in its configuration", m.name)
-	}
-	return m.name, m.Dimensions, nil
-}
-
-// offeredByModel returns the offered embedder that runs the requested model, or nil. An exact name goes before a
-// similar one. If several embedders remain, it returns the first by name.
-func (e *Embedders) offeredByModel(requested string) (similar *model) {
-	for _, name := range e.OfferedNames() {
+	for _, name := range e.Names() {
 		m := e.models[name]
-		model := parseModelName(m.Model).name
-		if model == requested {
-			return m
-		}
-		if similar == nil && baseName(model) == baseName(requested) {
-			similar = m
+		isMeant := len(offers) == 0 || requested == name || requested == m.Model
+		if isMeant && !m.offered() {
+			return "", 0, fmt.Errorf("the embedder %q calls a model server, which may cost money; "+
+				"to let clients use it, the operator sets embeddings_api: true in its configuration", name)
 		}
 	}
-	return similar
+	return "", 0, fmt.Errorf("this node offers no model as %q. Write the one of these that has made your stored "+
+		"vectors: %s", cut(requested, snippet.MaxModelBytes), strings.Join(e.OfferedNames(), ", "))
 }
 
-// OfferedNames returns the names of the embedders that Offered accepts, sorted.
-func (e *Embedders) OfferedNames() []string {
-	return slices.DeleteFunc(e.Names(), func(name string) bool { return !e.models[name].offered() })
+// offers returns the offered embedders by the names that clients use. That is the whole name of the model, because the
+// node can't see the vectors that clients have stored: under the embedder's name, or a similar model's, they would get
+// another model's vectors after a change. Only embedders that share a model go by their own names, since they may
+// differ in their weights or dimensions.
+func (e *Embedders) offers() map[string]*model {
+	byModel := map[string][]*model{}
+	for _, m := range e.models {
+		if m.offered() {
+			name := parseModelName(m.Model).name
+			byModel[name] = append(byModel[name], m)
+		}
+	}
+	offers := map[string]*model{}
+	for name, sharing := range byModel {
+		if len(sharing) == 1 {
+			offers[name] = sharing[0]
+			continue
+		}
+		for _, m := range sharing {
+			if len(byModel[m.name]) != 1 { // another model's name goes first
+				offers[m.name] = m
+			}
+		}
+	}
+	return offers
 }
+
+// OfferedNames returns the names that Offered accepts, sorted.
+func (e *Embedders) OfferedNames() []string { return slices.Sorted(maps.Keys(e.offers())) }
 
 func (m *model) offered() bool { return m.local != nil || m.Offer }
 

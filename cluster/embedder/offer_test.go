@@ -43,22 +43,37 @@ func TestAModelServerIsOfferedOnlyIfAllowed(t *testing.T) {
 	e := newEmbedders(nil, map[string]Options{
 		"paid": {Model: "large", Dimensions: 2}, "free": {Model: "org/small:latest", Dimensions: 3, Offer: true},
 	}, slog.New(slog.DiscardHandler), nil)
-	for requested, want := range map[string]string{"free": "free", "Small": "free", "paid": "", "large": "", "": ""} {
+	for requested, want := range map[string]string{"org/small:latest": "free", "paid": "", "large": "", "": ""} {
 		if name, _, err := e.Offered(requested); name != want || (err == nil) != (want != "") {
 			t.Errorf("%q means %q, %v", requested, name, err)
 		}
 	}
-	if names := e.OfferedNames(); !slices.Equal(names, []string{"free"}) {
+	if names := e.OfferedNames(); !slices.Equal(names, []string{"org/small:latest"}) {
 		t.Errorf("%q are listed", names)
 	}
 }
 
-func TestAClientGetsTheModelWithTheExactName(t *testing.T) {
+// Any other name could mean another model after the next restart.
+func TestAClientGetsAModelOnlyByItsWholeName(t *testing.T) {
 	e := newEmbedders(nil, map[string]Options{
-		"local": {Model: "tuned/small", Offer: true}, "previous": {Model: "org/small", Offer: true},
+		"local":    {Model: "tuned/small" + settingsMark + "1" + weightsMark + "2", Offer: true},
+		"previous": {Model: "org/small", Offer: true},
+		"private":  {Model: "org/small"},
+		"short":    {Model: "shared", Dimensions: 2, Offer: true},
+		"long":     {Model: "shared", Dimensions: 4, Offer: true},
 	}, slog.New(slog.DiscardHandler), nil)
-	for requested, want := range map[string]string{"org/small": "previous", "tuned/small": "local", "small": "local"} {
+	offered := map[string]string{"org/small": "previous", "tuned/small": "local", "short": "short", "long": "long"}
+	for requested, want := range offered {
 		if name, _, err := e.Offered(requested); name != want {
+			t.Errorf("%q means %q, %v", requested, name, err)
+		}
+	}
+	const listed = "long, org/small, short, tuned/small"
+	if names := strings.Join(e.OfferedNames(), ", "); names != listed {
+		t.Errorf("%s are listed", names)
+	}
+	for _, requested := range []string{"local", "previous", "small", "other/small", "org/Small", "shared"} {
+		if name, _, err := e.Offered(requested); err == nil || !strings.HasSuffix(err.Error(), listed) {
 			t.Errorf("%q means %q, %v", requested, name, err)
 		}
 	}

@@ -118,7 +118,7 @@ func TestModelsGetComposedText(t *testing.T) {
 	}
 	nodetest.Request(t, "POST", base+notes+"/search", fmt.Sprintf(`{"text":%q,"rerank":true}`, text))
 	model.wantTexts(t, "データ", "データ", "회의\nデータ") // the query for both models, and the hit
-	nodetest.Request(t, "POST", base+"/v1/embeddings", fmt.Sprintf(`{"model":"e","input":%q}`, text))
+	nodetest.Request(t, "POST", base+"/v1/embeddings", fmt.Sprintf(`{"model":"org/m","input":%q}`, text))
 	model.wantTexts(t, "データ")
 }
 

@@ -44,7 +44,7 @@ def embed(program: str, texts: list[str]) -> Vectors:
     def make(folder: Path) -> None:
         with serve(program, f"--model={MINILM}") as node, (folder / "float32").open("wb") as file:
             for first in range(0, len(texts), EMBED_BATCH):
-                request = {"model": "local", "input": texts[first : first + EMBED_BATCH], "encoding_format": "base64"}
+                request = {"model": MINILM, "input": texts[first : first + EMBED_BATCH], "encoding_format": "base64"}
                 answer = node.call("POST", "/v1/embeddings", request)
                 file.writelines(base64.b64decode(item["embedding"]) for item in answer["data"])
 
