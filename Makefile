@@ -90,7 +90,7 @@ build-arm64: ## cross-compile bin/arm64/snipdb and bin/arm64/snipctl
 	$(ARM64) go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS) $(STATIC)' -o bin/arm64/snipdb ./cmd/snipdb
 	GOARCH=arm64 CGO_ENABLED=0 go build $(GOFLAGS_ALL) -ldflags '$(LDFLAGS)' -o bin/arm64/snipctl ./cmd/snipctl
 
-run: build ## start three nodes with some data; DIR=dir keeps it
+run: build ## start three nodes with some data, which stays in deploy/data or in DIR
 	@deploy/run.sh $${DIR:+"$$DIR"}
 
 clean: ## delete bin

@@ -4,8 +4,7 @@
 #
 #   deploy/run.sh [DIR]
 #
-# The data is kept in DIR, and used again by the next run. Without DIR it goes to a
-# temporary directory that is deleted at the end. Environment:
+# The data is kept in DIR (deploy/data), and used again by the next run. Environment:
 #
 #   BASE_PORT      first of three HTTP ports; Raft uses 1000 less.
 #                  Default: 8001, or 8011, 8021, ... if those are in use
@@ -16,6 +15,7 @@
 #   BIN            directory with snipdb and snipctl (bin)
 set -euo pipefail
 cd "$(dirname "$0")/.."
+unset SNIPCTL_TOKEN SNIPCTL_TOKEN_FILE # new nodes would refuse a token of earlier ones
 
 readonly nodes=(n1 n2 n3)
 readonly collection=godoc
@@ -23,8 +23,8 @@ readonly bin=${BIN:-bin}
 base="" # the first HTTP port
 pids=()
 dir=""
-remove=""
 stopping=""
+needs_token="" # the user has created one in an earlier run
 model=""    # the embedding model, if the nodes have one
 reranker="" # likewise
 
@@ -57,11 +57,7 @@ stop_nodes() {
       echo "  ${nodes[$i]} (pid ${pids[$i]}) ended with status $status"
     done
   fi
-  if [ -n "$remove" ]; then
-    rm -rf "$remove"
-  elif [ -n "$dir" ]; then
-    printf '  The data is in %s. To use it again: make run DIR=%q\n' "$dir" "$dir"
-  fi
+  printf '  The data stays in %s for the next run. To start afresh: rm -r %q\n' "$dir" "$dir"
 }
 
 fail() {
@@ -121,7 +117,7 @@ take_dir() {
     refuse "$dir has the data of nodes that make run didn't create. Give another DIR."
   fi
   exec 9>"$dir/run.lock" # the nodes inherit it
-  flock -n 9 || refuse "$dir is in use by another make run, or by nodes that it left running: pgrep -af '$dir'"
+  flock -n 9 || refuse "$dir is in use by another make run, or by nodes that it left running: pgrep -af '$dir'. For a second cluster, give another DIR."
 }
 
 # pull_models downloads the models, unless they are in the cache, and sets model and reranker to those that can run.
@@ -237,7 +233,7 @@ start_node() {
 # progress of the embedder.
 keep_running() {
   local i embedding=""
-  if [ -n "$model" ] && [ -t 1 ]; then
+  if [ -n "$model" ] && [ -z "$needs_token" ] && [ -t 1 ]; then
     say "The model embeds the other packages now. Until it is done, searches by meaning do not find all of them."
     embedding=yes
   fi
@@ -313,38 +309,9 @@ Try this in another terminal, or follow deploy/manual/QUICKSTART.md:
 TEXT
 }
 
-main() {
-  local fresh="" port
-  choose_ports
-  if [ -n "${1:-}" ]; then
-    take_dir "$1"
-  else
-    dir=$(mktemp -d "${TMPDIR:-/tmp}/snipdb-run-XXXXXX")
-    remove=$dir
-  fi
-  trap stop_nodes EXIT
-  trap 'exit 0' INT
-  trap 'exit 143' TERM
-
-  say "Starting three nodes in $dir"
-  pull_models
-  ! port=$(listener "$base") || refuse "another program has taken port $port meanwhile. Start again."
+# demonstrate reads and searches on each node.
+demonstrate() {
   local i
-  for i in "${!nodes[@]}"; do start_node "$i"; done
-  snipctl wait --timeout 60s || { check_nodes; fail "the nodes were not ready within a minute"; }
-  check_nodes
-
-  if [ -e "$dir/imported" ]; then
-    say "The documentation of Go's standard library is there already from an earlier run."
-    if [ -n "$model" ]; then use_model || fail "could not set the embedder"; fi
-  else
-    say "Importing the documentation of Go's standard library: one document per package"
-    fresh=yes
-    import_godoc || fail "the import failed"
-    touch "$dir/imported"
-    echo "$model" >"$dir/model"
-  fi
-
   say "Reading from each node:"
   # The linearizable read waits until the node is up to date, so the local one finds
   # the data, too.
@@ -357,15 +324,61 @@ main() {
   search "$(http_addr 0)" 'wait for goroutines to finish'
   search "$(http_addr 1)" '+"safe for concurrent use" reader'
   search "$(http_addr 2)" 'marshal* struct tag' --filter '{"name":"xml"}'
+}
 
-  if [ -n "$fresh" ] && [ -n "$model" ]; then ask; fi
+# has_samples fails if the user has deleted the documents that demonstrate reads.
+has_samples() {
+  snipctl doc get "$collection" net/http >/dev/null 2>&1 && snipctl doc get "$collection" sort >/dev/null 2>&1
+}
 
+# load_and_show imports the sample data unless an earlier run has, and shows the cluster at work.
+load_and_show() {
+  if [ -e "$dir/imported" ]; then
+    say "The data of an earlier run is there already."
+    if [ -n "$model" ]; then use_model || fail "could not set the embedder"; fi
+    if has_samples; then demonstrate; fi
+  else
+    say "Importing the documentation of Go's standard library: one document per package"
+    import_godoc || fail "the import failed"
+    touch "$dir/imported"
+    echo "$model" >"$dir/model"
+    demonstrate
+    if [ -n "$model" ]; then ask; fi
+  fi
   say "Status:"
   snipctl status
+}
+
+main() {
+  local port waited
+  choose_ports
+  take_dir "${1:-deploy/data}"
+  trap stop_nodes EXIT
+  trap 'exit 0' INT
+  trap 'exit 143' TERM
+
+  say "Starting three nodes in $dir"
+  pull_models
+  ! port=$(listener "$base") || refuse "another program has taken port $port meanwhile. Start again."
+  local i
+  for i in "${!nodes[@]}"; do start_node "$i"; done
+  if waited=$(snipctl wait --timeout 60s 2>&1); then
+    echo "$waited"
+    check_nodes
+    load_and_show
+  elif [[ $waited == *"needs a token"* ]]; then
+    check_nodes
+    say "The nodes run with the data of an earlier run. They need a token, as before."
+    needs_token=yes
+  else
+    echo "$waited" >&2
+    check_nodes
+    fail "the nodes were not ready within a minute"
+  fi
   examples "$(http_addr 0)" "$(http_addr 1)"
 
   if [ -n "${RUN_ONCE:-}" ]; then
-    if [ -n "$model" ]; then show_progress || true; fi
+    if [ -n "$model" ] && [ -z "$needs_token" ]; then show_progress || true; fi
     return
   fi
   say "Ctrl-C stops the three nodes."

@@ -206,4 +206,36 @@ func TestMakeRunTwice(t *testing.T) {
 			t.Errorf("not all three nodes ended cleanly:\n%s", out)
 		}
 	}
+
+	// The user deletes the sample data, and creates a token. The script's snipctl does that at the end of a run.
+	wrapped := t.TempDir()
+	script := fmt.Sprintf(`#!/bin/sh
+[ "$3" != status ] || [ -z "$FINALLY" ] || exec %[1]s/snipctl "$1" "$2" $FINALLY
+exec %[1]s/snipctl "$@"
+`, bin)
+	if err := os.WriteFile(filepath.Join(wrapped, "snipctl"), []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Symlink(filepath.Join(bin, "snipdb"), filepath.Join(wrapped, "snipdb")); err != nil {
+		t.Fatal(err)
+	}
+	// Another program has taken a port meanwhile, so all nodes get new addresses.
+	taken, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	port = freeBasePort(t)
+	for _, run := range []struct{ finally, want string }{
+		{"collection delete godoc --yes", "Searching on each node"},
+		{"token create --role admin", "is there already"},
+		{"", "They need a token"},
+	} {
+		cmd := exec.Command("../../../../deploy/run.sh", folder)
+		cmd.Env = append(os.Environ(), "RUN_ONCE=1", "EMBEDDER=none", "BIN="+wrapped, fmt.Sprintf("BASE_PORT=%d", port),
+			"FINALLY="+run.finally)
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), run.want) {
+			t.Fatalf("the run before %q: %v\n%s", run.finally, err, out)
+		}
+	}
 }

@@ -27,7 +27,12 @@ func makeRun(t *testing.T, dir string, env ...string) (out, started string) {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.Command("deploy/run.sh", dir)
+	// The script keeps its data beside itself by default, so a copy runs.
+	script := filepath.Join(t.TempDir(), "deploy", "run.sh")
+	if out, err := exec.Command("install", "-D", "deploy/run.sh", script).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	cmd := exec.Command(script, dir)
 	cmd.Env = append(append(os.Environ(), "EMBEDDER=", "MODEL=", "RERANKER=", "BIN="+bin), env...)
 	text, err := cmd.CombinedOutput()
 	if err == nil {
@@ -88,10 +93,19 @@ func TestMakeRunFindsFreePorts(t *testing.T) {
 		if row.taken != "" {
 			listen(t, row.taken)
 		}
-		out, started := makeRun(t, "")
+		out, started := makeRun(t, t.TempDir())
 		if !strings.Contains(started, "--node-id n1") || !strings.Contains(started, "--http-addr 127.0.0.1"+row.want) {
 			t.Errorf("with %s in use it started %q: %s", row.taken, started, out)
 		}
+	}
+}
+
+func TestMakeRunKeepsItsDataByDefault(t *testing.T) {
+	out, started := makeRun(t, "", "BASE_PORT=1010")
+	_, dir, _ := strings.Cut(out, "To start afresh: rm -r ")
+	dir = strings.TrimSpace(dir)
+	if _, err := os.Stat(filepath.Join(dir, "n1.log")); err != nil || !strings.Contains(started, "/deploy/data/n1 ") {
+		t.Errorf("%v: it started %q: %s", err, started, out)
 	}
 }
 
