@@ -8,20 +8,21 @@ const conditions_js_1 = require("./conditions.js");
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
 const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
-function rememberBody({ replaces, keepPermanent, tags, id, new: absent, ...others }) {
+const factOf = (json) => (0, documents_js_1.fromJSON)({ will_return: [], ...json });
+function rememberBody({ replaces, tags, id, new: absent, ...others }) {
     const replaced = replaces === undefined ? undefined : (0, values_js_1.idsOf)(replaces);
     return {
         replaces: replaced,
-        keep_permanent: (replaced?.length && keepPermanent) || undefined,
         tags: tagsOf(tags),
         id: id === undefined ? undefined : (0, values_js_1.idOf)(id),
         if_absent: absent,
         ...(0, documents_js_1.toJSON)(others),
+        keep_permanent: replaced?.length ? true : undefined,
     };
 }
 function rememberedOf({ similar = [], lost, ...json }) {
     const result = (0, documents_js_1.fromJSON)({ replaced: [], inherited: {}, notes: [], ...json });
-    return { ...result, similar: similar.map(documents_js_1.fromJSON), lost: lost && (0, documents_js_1.fromJSON)(lost) };
+    return { ...result, similar: similar.map(factOf), lost: lost && (0, documents_js_1.fromJSON)(lost) };
 }
 function recallBody({ owner, owners, tags, ...others }, own) {
     const several = (0, conditions_js_1.ownersOf)(owners, own);
@@ -34,5 +35,5 @@ function recallBody({ owner, owners, tags, ...others }, own) {
 }
 function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {
     const about = Object.entries({ more, nextCursor, warning, unembedded, corrections });
-    return Object.defineProperties(facts.map(documents_js_1.fromJSON), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
+    return Object.defineProperties(facts.map(factOf), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

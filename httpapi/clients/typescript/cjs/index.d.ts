@@ -459,19 +459,19 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
 
 export interface RememberOptions<Meta extends object = Record<string, unknown>> extends CallOptions {
   /**
-   * These facts become former versions of the new fact. It inherits their tags, metadata and lifetime, except where the
+   * These facts become former versions of the new fact. It inherits their tags and metadata, except where the
    * call gives its own. If another fact has replaced one of them first, the error is "revision_mismatch".
    */
   replaces?: ID | Iterable<ID>;
   title?: string;
   tags?: string | readonly string[];
   metadata?: Partial<Meta>;
-  /** The fact expires after this many days. */
-  days?: number;
   /**
-   * Former versions expire with the new fact. With this option, a replaced fact that has no expiry is current again
-   * instead.
+   * The fact expires after this many days, and the permanent facts that it replaces are then current again. It is
+   * required if all the replaced facts expire. 99999 stores the fact for good.
    */
+  days?: number;
+  /** Has no effect: a temporary fact never deletes a permanent one. */
   keepPermanent?: boolean;
   /** A document that has this id is overwritten. With `new`, the error is "already_exists" instead. */
   id?: ID;
@@ -486,7 +486,7 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
   owner?: Owner;
   expiresAt?: Date;
   replaced: string[];
-  /** The ids of the permanent facts that will be current again when this one expires, if any. See `keepPermanent`. */
+  /** The ids of the permanent facts that will be current again when this one expires, if any. */
   returning?: string[];
   /** The metadata that the new fact has inherited from the replaced facts. */
   inherited: Partial<Meta>;
@@ -544,6 +544,8 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
   replacedBy?: string;
   /** If this is a former version, the id of the newest version. */
   currentId?: string;
+  /** The facts that will be current again when this one expires. */
+  willReturn: { id: string; text: string }[];
   /** With the option `neighbors`: the texts before this one and after it, in the document's order. */
   before?: Neighbor[];
   after?: Neighbor[];
@@ -561,7 +563,10 @@ export interface Forgotten {
   forgotten: string[];
   /** How many former versions of the forgotten facts were deleted with them. */
   formerVersions: number;
-  /** The ids of former versions that were kept because `remember` didn't write their text. They are current again. */
+  /**
+   * The ids of former versions that are current again: they were waiting for a temporary fact to end, or `remember`
+   * didn't write their text.
+   */
   kept: string[];
   notFound: string[];
   notes: string[];

@@ -34,10 +34,29 @@ test("a permanent fact returns", withNodes, async () => {
   const settings = { owner: ["user", "ben"], ids: "per_owner", embedder: "" };
   const memory = new Snipdb({ endpoints }).collection(`facts-${randomUUID()}`, settings);
   const home = await memory.remember("Ben lives in Lyon.");
-  const trip = await memory.remember("Ben is in Rome.", { days: 7, replaces: home.id, keepPermanent: true });
+  const trip = await memory.remember("Ben is in Rome.", { days: 7, replaces: home.id });
   assert.deepEqual([home.returning, trip.returning], [undefined, [home.id]]);
-  await memory.delete({ ids: [trip.id] });
-  assert.deepEqual((await memory.recall()).map((fact) => fact.id), [home.id]);
+  const willReturn = [{ id: home.id, text: "Ben lives in Lyon." }];
+  assert.deepEqual((await memory.recall()).map((fact) => fact.willReturn), [willReturn]);
+  const { id, similar } = await memory.remember("Ben is in Rome for work.");
+  assert.deepEqual(similar.map((fact) => fact.willReturn), [willReturn]);
+  await assert.rejects(memory.remember("Ben is in Pisa.", { replaces: trip.id }), { field: "days" });
+  assert.deepEqual((await memory.forget([trip.id, id])).kept, [home.id]);
+  assert.deepEqual((await memory.recall()).map((fact) => [fact.id, fact.willReturn]), [[home.id, []]]);
+});
+
+test("every replacement asks to keep permanent facts", async () => {
+  const sent = [];
+  const fetch = (_, { body }) => {
+    sent.push(JSON.parse(body).keep_permanent);
+    return Response.json({ id: "new", similar: [{ id: "other" }] });
+  };
+  const memory = new Snipdb({ endpoints: "n1", fetch }).collection("facts");
+  for (const keepPermanent of [undefined, true, false]) {
+    await memory.remember("text", { replaces: "old", keepPermanent });
+  }
+  const { similar } = await memory.remember("text", { keepPermanent: true });
+  assert.deepEqual([sent, similar[0].willReturn], [[true, true, true, undefined], []]);
 });
 
 test("hits and facts have their slide and their neighbours", withNodes, async () => {
