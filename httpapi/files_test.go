@@ -215,6 +215,10 @@ func TestRefusedUploadsStoreNothing(t *testing.T) {
 		r.method, r.path = "POST", filesPath+r.path
 		r.check(t, n)
 	}
+	tooLarge := n.want(t, 413, nil, "POST", filesPath+"?name=a.txt", strings.Repeat("x", 1<<20+1)).problem(t)
+	if !strings.Contains(tooLarge.Detail, "raise --memory-limit") {
+		t.Errorf("the refusal doesn't name the limit to raise: %s", tooLarge.Detail)
+	}
 	if !bytes.Equal(before, n.dump()) {
 		t.Error("something was stored")
 	}

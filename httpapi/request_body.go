@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"errors"
+	"fmt"
 	"mime"
 	"slices"
 	"strings"
@@ -55,6 +57,9 @@ func (x *exchange) readBody() error {
 	got, err := transport.ReadBody(x.g.Writer, x.g.Request, limit, x.route.Body.Usual, x.reserveMemory)
 	x.received += got.Received
 	x.bodyRead = err == nil
+	if e, ok := errors.AsType[*apierr.Error](err); ok && e.Code == wire.CodeBodyTooLarge {
+		e.Detail += adviceOnSize(limit, x.route.Body.Max)
+	}
 	if err != nil {
 		return err
 	}
@@ -103,4 +108,13 @@ func (x *exchange) checkContentType() error {
 			"the Content-Type is %.100q; this route takes %s", text, strings.Join(types, " or "))
 	}
 	return nil
+}
+
+// adviceOnSize says what to do about a body above this node's limit. most is the limit of a node with ample memory.
+func adviceOnSize(limit, most int64) string {
+	if limit < most {
+		return fmt.Sprintf("; a node takes a 64th of its memory, up to %d MiB, so raise --memory-limit, or send less",
+			most>>20)
+	}
+	return "; no setting raises that, so divide the data, or append the rest of a document"
 }

@@ -21,6 +21,9 @@ import (
 // defaultEndpoint is the default address of snipdb serve.
 const defaultEndpoint = "127.0.0.1:8001"
 
+// maxAnswerBytes leaves room for the largest document that appends can make: 10,000 snippets of 1 MiB.
+const maxAnswerBytes = 16 << 30
+
 // app is one run of snipctl: its streams and the flags that all commands share.
 type app struct {
 	stdin          io.Reader
@@ -104,7 +107,10 @@ func (a *app) client() (*client.Client, error) {
 func (a *app) clientOptions() client.Options {
 	// By the second product, a node tells this snipctl from older ones, which can't import embedded_by.
 	agent := "snipctl/" + version + " snipdb-go"
-	return client.Options{Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent, OnWarning: a.warn}
+	return client.Options{
+		Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent, OnWarning: a.warn,
+		MaxAnswerBytes: maxAnswerBytes,
+	}
 }
 
 func (a *app) warn(warning string) {

@@ -55,7 +55,7 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 		w.Header().Set("Content-Type", wire.TypeJSON)
 		_ = json.NewEncoder(w).Encode(wire.DocumentList{})
 	})
-	// Like a cluster below format level 7, it refuses more than a log entry.
+	// Like a node with little memory, it refuses a large document.
 	mux.HandleFunc("PUT /v1/collections/c/docs/{id}", func(w http.ResponseWriter, r *http.Request) {
 		var doc wire.DocumentInput
 		_ = json.NewDecoder(r.Body).Decode(&doc)
@@ -71,18 +71,6 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 		}
 		w.Header().Set("Content-Type", wire.TypeJSON)
 		_ = json.NewEncoder(w).Encode(wire.Document{ID: r.PathValue("id")})
-	})
-	mux.HandleFunc("POST /v1/collections/c/batch", func(w http.ResponseWriter, r *http.Request) {
-		var in wire.BatchInput
-		_ = json.NewDecoder(r.Body).Decode(&in)
-		for _, op := range in.Operations {
-			if *op.Index != len(docs[op.ID]) {
-				t.Errorf("snippet %d comes after %d others", *op.Index, len(docs[op.ID]))
-			}
-			docs[op.ID] = append(docs[op.ID], op.Snippet.Content)
-		}
-		w.Header().Set("Content-Type", wire.TypeJSON)
-		_ = json.NewEncoder(w).Encode(wire.BatchResult{Index: 1})
 	})
 	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
@@ -187,9 +175,9 @@ func TestImportThatBreaksOffSaysWhereToContinue(t *testing.T) {
 	}
 }
 
-// A large document is one request. Only if that is refused as too large, it is written in parts, with a note.
+// A large document is one request. If that is refused as too large, nothing of it is stored.
 func TestImportOfALargeDocument(t *testing.T) {
-	for paragraphs, inParts := range map[int]bool{40_000: false, 80_000: true} {
+	for paragraphs, fits := range map[int]bool{40_000: true, 80_000: false} {
 		url, docs := importServer(t, func(string) int { return 201 })
 		dir := t.TempDir()
 		text := strings.Repeat("a paragraph of about this length\n\n", paragraphs)
@@ -199,8 +187,9 @@ func TestImportOfALargeDocument(t *testing.T) {
 			}
 		}
 		got := snipctl(t, url, "", "import", "c", dir)
-		if got.code != exitOK || strings.Join(docs["large.txt"], "\n\n")+"\n\n" != text || len(docs) != 3 ||
-			strings.Contains(got.out+got.errOut, "not atomically") != inParts {
+		isWhole := got.code == exitOK && strings.Join(docs["large.txt"], "\n\n")+"\n\n" == text && len(docs) == 3
+		isRefused := got.code == exitFailed && len(docs) == 2
+		if fits && !isWhole || !fits && !isRefused {
 			t.Errorf("got %+v and %d snippets", got, len(docs["large.txt"]))
 		}
 	}

@@ -21,7 +21,7 @@ const (
 )
 
 // Document is a document with its first snippets, and then the rest, in groups that fit into one log entry each. A
-// cluster below format level 7 needs the groups; any other takes the document Whole.
+// document with a rest needs a request of its own.
 type Document struct {
 	Number int
 	First  wire.DocumentInput
@@ -29,6 +29,8 @@ type Document struct {
 	// Snippets and Bytes are the size of the whole document.
 	Snippets int
 	Bytes    int64
+	// Exported is as in Item.
+	Exported bool
 }
 
 // Whole returns the document with all of its snippets.
@@ -74,7 +76,7 @@ func (i Item) Divide() (Document, error) {
 	if doc.Owner != nil {
 		size += len(doc.Owner.Type) + len(doc.Owner.ID)
 	}
-	out := Document{Number: i.Number, Snippets: len(doc.Snippets), Bytes: int64(size)}
+	out := Document{Number: i.Number, Snippets: len(doc.Snippets), Bytes: int64(size), Exported: i.Exported}
 	var groups [][]wire.SnippetInput
 	begin := 0
 	for at, s := range doc.Snippets {

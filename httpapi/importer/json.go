@@ -54,7 +54,7 @@ func readJSON(in *input, yield func(record) bool) error {
 		return err
 	}
 	firstLine, _, _ := bytes.Cut(head, []byte("\n"))
-	if perLine(head, extension(in.path)) || postgres.IsEscapedJSON(firstLine) {
+	if perLine(head, extension(in.path)) || beginsExport(head) || postgres.IsEscapedJSON(firstLine) {
 		escaped := postgres.IsEscapedJSON(head)
 		if escaped {
 			in.Note("the backslashes that PostgreSQL's COPY has added are removed")
@@ -63,6 +63,31 @@ func readJSON(in *input, yield func(record) bool) error {
 		return readLines(in, r, escaped, yield)
 	}
 	return readValues(in, r, limit.MaxValue, yield)
+}
+
+// beginsExport reports whether a line begins like one of an export: an object with an id and then a list of snippets.
+func beginsExport(head []byte) bool {
+	line, _, isComplete := bytes.Cut(head, []byte("\n"))
+	if isComplete || len(line) < lineBytes { // only a long line needs to be told from other values
+		return false
+	}
+	dec := jsontext.NewDecoder(bytes.NewBuffer(line))
+	if open, err := dec.ReadToken(); err != nil || open.Kind() != '{' {
+		return false
+	}
+	for hasID := false; ; {
+		name, err := dec.ReadToken()
+		if err != nil || name.Kind() != '"' {
+			return false
+		}
+		hasID = hasID || name.String() == "id"
+		if name.String() == "snippets" {
+			return hasID && dec.PeekKind() == '['
+		}
+		if dec.SkipValue() != nil {
+			return false
+		}
+	}
 }
 
 // perLine reports whether a file has one value per line. A syntax error then affects only that line.
@@ -163,12 +188,14 @@ func bulkAction(line []byte) (action, id string) {
 	return action, jsonValue(members[action]["_id"]).text
 }
 
-// readLine returns the next line; io.EOF may come with the last one.
+// readLine returns the next line; io.EOF may come with the last one. An export's line may have any length, because
+// appends can grow a document beyond every limit of a request.
 func readLine(in *bufio.Reader) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := in.ReadSlice('\n')
-		if len(line)+len(part) > limit.MaxValue {
+		crossesLimit := len(line) <= limit.MaxValue && len(line)+len(part) > limit.MaxValue
+		if crossesLimit && !beginsExport(line) {
 			return nil, fmt.Errorf("it has more than %d bytes", limit.MaxValue)
 		}
 		line = append(line, part...)

@@ -59,3 +59,21 @@ func TestLinesOfSourceCodeAreExact(t *testing.T) {
 		}
 	}
 }
+
+//test:long
+func TestOnlyTheLineOfAnExportMayHaveAnyLength(t *testing.T) {
+	if testing.Short() {
+		t.Skip("computes for seconds")
+	}
+	one := `{"content":"` + strings.Repeat("x", 1_000_000) + `"}`
+	list := "[" + strings.Repeat(one+",", 69) + one + "]}\n"
+	// This name, like standard input, doesn't tell that there is a document in each line.
+	result, err := ReadFile("chats", []byte(`{"id":"a","metadata":{"k":[1]},"snippets":`+list), Options{})
+	if err != nil || len(result.Documents) != 1 || len(result.Documents[0].Snippets) != 70 {
+		t.Errorf("the export isn't read as one document: %v", err)
+	}
+	_, err = ReadFile("chats.ndjson", []byte(`{"id":"a","messages":`+list), Options{})
+	if err == nil || !strings.Contains(err.Error(), "it has more than") {
+		t.Errorf("another line gives %v", err)
+	}
+}

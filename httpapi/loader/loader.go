@@ -13,8 +13,7 @@
 //   - snipctl sends ordinary documents as lines of a bulk import. An upload writes batches with idempotency keys.
 //   - Only snipctl swaps documents in several steps. The steps depend on what is stored, so a retried upload would take
 //     different steps, which wouldn't match the stored idempotency keys.
-//   - Only snipctl writes a document in parts, if it is too large for one request. An upload runs inside the node, and
-//     sends no requests.
+//   - Only snipctl builds an export's document by appends, if it is too large for one request.
 //
 // A row is stale if an earlier version of a file had it, and the current version doesn't. Both callers recognize the id
 // of a numbered row with importer.Options.FileInID, and delete stale rows after writing the new ones. But they store

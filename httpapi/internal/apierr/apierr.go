@@ -95,7 +95,7 @@ var sentinels = []struct {
 			"Its operator must correct --join, or empty its data directory and restart it"},
 	{contract.ErrToken, wire.CodeUnauthorized, "the token was revoked or has expired, or the cluster now needs one"},
 	// Below command.StagingLevel, the error of a large put is both ErrTooLarge and ErrLevel. ErrTooLarge comes first,
-	// because clients respond to its 413 by writing the document in parts.
+	// because its advice covers both.
 	{contract.ErrTooLarge, wire.CodeDocumentTooLarge,
 		"a batch has at most 2 MiB as stored, and so has any other write but the put of one document, " +
 			"which may have 64 MiB once all nodes are upgraded. Write less at once, put a large document on its own, " +

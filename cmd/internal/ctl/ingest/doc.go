@@ -12,7 +12,7 @@
 //   - run.go sends the documents as lines of a bulk import, and keeps the report.
 //   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
 //   - missing.go takes the place of run.go and large.go for --only-missing.
-//   - parts.go writes what is too large for a request, and undoes that if a part fails. partwriter.go sends the parts.
+//   - append.go writes an export's document that is too large for a request.
 //   - owner.go has the checks of --owner.
 //   - documents.go reads and deletes stored documents.
 //

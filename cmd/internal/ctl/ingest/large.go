@@ -59,26 +59,11 @@ func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) er
 	return nil
 }
 
-// Put implements loader.Collection. It writes a document in a request of its own, or in parts if that is too large.
+// Put implements loader.Collection.
 func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
-	stored, meta, err := r.cl.PutDocument(ctx, r.name, doc.First.ID, doc.Whole())
-	if isTooLarge(err) {
-		r.note(writtenInParts)
-		created, err = r.putInParts(ctx, doc)
-	} else if err == nil {
-		r.countVectors(meta.Vectors)
-		if meta.Status == http.StatusCreated {
-			created = stored.Revision
-		}
-	}
+	created, err := r.put(ctx, doc)
 	refusal, err := asRefusal(ctx, err)
 	return created, refusal, err
-}
-
-// isTooLarge reports whether a request was refused for its size. The document may then still be written in parts.
-func isTooLarge(err error) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	return ok && refused.Status == http.StatusRequestEntityTooLarge && !client.OutcomeUnknown(err)
 }
 
 // Batch implements loader.Collection.

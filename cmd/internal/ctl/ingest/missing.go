@@ -175,7 +175,13 @@ func (w *missingWriter) compare(ctx context.Context, group []sentDocument) (miss
 	}
 	found := map[string][]string{}
 	err = w.Read(ctx, keys, true, func(key string, stored *wire.Document) {
-		found[key] = differences(byKey[key].Whole(), stored)
+		doc := byKey[key].Whole()
+		// What an interrupted import has left of a document counts as missing: see append.go.
+		isIncomplete := bytes.Contains(stored.Metadata, []byte(incompleteField)) &&
+			newAppender(w.importRun, doc).isIncomplete(stored)
+		if !isIncomplete {
+			found[key] = differences(doc, stored)
+		}
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the stored documents: %w", err)
@@ -219,30 +225,8 @@ func (w *missingWriter) list(to *[]Listed, label string, doc sentDocument, parts
 // create writes a document unless it exists.
 func (w *missingWriter) create(ctx context.Context, doc *importer.Document) error {
 	w.dropOldVectors(doc)
-	_, meta, err := w.cl.PutDocument(ctx, w.name, doc.First.ID, doc.Whole(), client.IfAbsent())
-	if isTooLarge(err) && len(doc.Rest) > 0 {
-		return w.createInParts(ctx, doc)
-	}
-	if err == nil {
-		w.countVectors(meta.Vectors)
-	}
+	_, err := w.put(ctx, doc, client.IfAbsent())
 	return err
-}
-
-// createInParts creates a document that is too large for one request. If a part is refused, it deletes the incomplete
-// document. Otherwise the next import with --only-missing would find that document, and skip it.
-func (w *missingWriter) createInParts(ctx context.Context, doc *importer.Document) error {
-	parts := &partWriter{run: w.importRun, doc: doc, count: w.countVectors}
-	err := parts.write(ctx)
-	if !parts.begun {
-		return err
-	}
-	w.note(writtenInParts)
-	if err != nil {
-		return parts.undo(ctx, storedVersion{}, err)
-	}
-	parts.finish(ctx, &doc.First, nil)
-	return nil
 }
 
 // differences names the parts of a stored document that an import of in would change.
@@ -278,6 +262,11 @@ func canonicalMetadata(raw []byte) []byte {
 		return nil
 	}
 	return canonical
+}
+
+// sameTime reports whether two times are equal to the millisecond, which is a node's precision. Either may be nil.
+func sameTime(a, b *wire.Time) bool {
+	return cmp.Or(a, &wire.Time{}).UnixMilli() == cmp.Or(b, &wire.Time{}).UnixMilli()
 }
 
 // sameVector reports whether a stored snippet has the same vector as the exported one. Only clients' own vectors are

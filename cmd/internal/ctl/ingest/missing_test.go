@@ -77,24 +77,6 @@ func TestOnlyMissing(t *testing.T) {
 		nodetest.Holds(t, collections+"race", "", "d@a=new")
 	})
 
-	t.Run("a document in parts is stored whole or not at all", func(t *testing.T) {
-		proxy := proxyTo(t, base, func(r *http.Request) int {
-			if r.ContentLength > 500_000 {
-				return http.StatusRequestEntityTooLarge
-			}
-			return 0
-		})
-		texts := strings.Fields(strings.Repeat(strings.Repeat("x", 30_000)+" ", 30))
-		file := exportOf(t, "{}", exportLine("large", "a", append(texts, "end")...))
-		nodetest.Request(t, http.MethodPut, collections+"parts", `{"quota":{"bytes":800000}}`)
-		f := newFolder(t, proxy, "parts", file)
-		wantText(t, f.Run("0 0 0 1", "--only-missing"), "the earlier parts were undone")
-		nodetest.Holds(t, collections+"parts", "", "")
-		nodetest.Request(t, http.MethodPut, collections+"parts", `{"quota":{"bytes":8000000}}`)
-		wantText(t, f.Run("1 0 0 0", "--only-missing"), "in parts")
-		f.Run("0 1 0 0", "--only-missing")
-	})
-
 	t.Run("the cluster lacks the embedder", func(t *testing.T) {
 		file := exportOf(t, `{"embedder":"gone","dimension":3,"analyzer":"german"}`, exportLine("d", "a", "x"))
 		f := newFolder(t, base, "copy", file)

@@ -39,7 +39,7 @@ type origin struct {
 	File string `json:"file"`
 	// Hash is the file's hash if the file is one document, and otherwise the document's hash.
 	Hash string `json:"hash"`
-	// Snippets is how many the document should have. It has fewer if it was written in parts, and the import broke off.
+	// Snippets is how many the document should have. It has fewer if an import by appends broke off.
 	Snippets int `json:"snippets"`
 	// Lines has the line of the file at which each snippet begins, for showing hits: "1,14,30". It is a text because
 	// indented JSON would take a line for each element of an array.

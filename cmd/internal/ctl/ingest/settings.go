@@ -37,6 +37,15 @@ func (j *Job) besideExport(suffix string) string {
 	return ""
 }
 
+// savedTimes returns the times in the file beside an export.
+func (j *Job) savedTimes() (exportfile.Times, error) {
+	name := j.besideExport(exportfile.TimesSuffix)
+	if name == "" || j.DryRun {
+		return nil, nil
+	}
+	return exportfile.ReadTimes(name)
+}
+
 func readSettings(name string) (in wire.CollectionInput, _ error) {
 	text, err := os.ReadFile(name)
 	if err != nil {
