@@ -99,6 +99,19 @@ func TestUploadOfOneIDForTwoOwners(t *testing.T) {
 	}
 }
 
+func TestAnUploadThatCreatesItsCollectionScalesNoVector(t *testing.T) {
+	n := startNode(t, nil)
+	const rows = `{"id":"a","text":"one","vector":[0.6,0.8]}` + "\n" + `{"id":"b","text":"two","vector":[3,4]}`
+	refusal := n.want(t, 422, nil, "POST", filesPath+"?name=a.jsonl", rows).problem(t)
+	if !strings.Contains(refusal.Detail, "has the length 5") || !strings.Contains(refusal.Detail, "create the coll") {
+		t.Errorf("got %+v", refusal)
+	}
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"metric":"cosine"}`)
+	if got := n.upload(t, "name=a.jsonl", rows); got.Documents != 2 {
+		t.Errorf("with a metric: %+v", got)
+	}
+}
+
 // A refused document is reported, and the others of its batch are stored.
 func TestUploadWithRefusedDocuments(t *testing.T) {
 	n := startSecured(t)

@@ -25,7 +25,7 @@ type importFlags struct {
 	godoc        string
 	separator    string
 	embedder     string
-	ids          string
+	ids, metric  string
 	dryRun       bool
 	sync, watch  bool
 	onlyMissing  bool
@@ -132,6 +132,8 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"embedder from the nodes' configuration that creates the collection's vectors (default: unchanged)")
 	f.Var(oneOf(&fl.ids, "", wire.IDsGlobal, wire.IDsPerOwner), "ids",
 		"global or per_owner: create the collection with these ids, or fail if it has others")
+	f.Var(oneOf(&fl.metric, "", "cosine", "dot", "euclidean"), "metric",
+		"cosine, dot or euclidean: a new collection needs this for vectors whose length isn't 1")
 	f.BoolVar(&fl.dryRun, "dry-run", false,
 		"show the first documents, or what --sync or --only-missing would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
@@ -162,6 +164,7 @@ func (a *app) importDocuments(
 		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
 		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
 		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal, OnlyMissing: fl.onlyMissing,
+		Metric: fl.metric,
 	}
 	if a.hasOwnTimeout {
 		j.SampleTimeout = a.timeout

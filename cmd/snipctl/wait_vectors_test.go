@@ -38,9 +38,9 @@ func embeddingNode(t *testing.T, snippets int64) (endpoint string, pending *atom
 const oneDocument = `{"id":"a","content":"x"}`
 
 func TestImportInAScriptSaysWhatIsNotEmbedded(t *testing.T) {
-	node, pending := embeddingNode(t, 4)
+	node, pending := embeddingNode(t, 5)
 	got := snipctl(t, node, oneDocument, "import", "c", "-")
-	if got.code != exitOK || !strings.Contains(got.errOut, "2 of 4 snippets have no vector yet") ||
+	if got.code != exitOK || !strings.Contains(got.errOut, "2 of 5 snippets have no vector yet") ||
 		!strings.Contains(got.errOut, "snipctl wait c\n") {
 		t.Errorf("import: %+v", got)
 	}
@@ -60,7 +60,7 @@ func TestAQuietImportDoesNotReportTheBacklog(t *testing.T) {
 func TestImportAtATerminalWaitsForVectors(t *testing.T) {
 	_, device := openTerminal(t)
 	for flag, waits := range map[string]bool{"--quiet=false": true, "--wait=false": false} {
-		node, pending := embeddingNode(t, 3)
+		node, pending := embeddingNode(t, 4)
 		code := run([]string{"--endpoints", node, "import", "c", "-", flag},
 			strings.NewReader(oneDocument), device, device)
 		if code != exitOK || waits != (pending.Load() <= 0) {

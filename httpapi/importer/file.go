@@ -72,7 +72,7 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		switch {
 		case errors.As(item.Err, &stopped):
 			return nil, stopped.error
-		case errors.Is(item.Err, ErrIDCollision), errors.Is(item.Err, ErrOtherOwner):
+		case errors.Is(item.Err, ErrIDCollision), errors.Is(item.Err, ErrOtherOwner), errors.Is(item.Err, ErrNoMetric):
 			return nil, item.Err
 		case errors.Is(item.Err, ErrSkip):
 			f.remarks.LeaveOut("records without a text", 1)

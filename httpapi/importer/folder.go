@@ -123,6 +123,12 @@ func (f *files) skipUnchanged(local string) bool {
 	return false
 }
 
+// IsOneDocument reports whether a file's name shows a format that has one document, such as Markdown or PDF.
+func IsOneDocument(name string) bool {
+	k := kindOfName(name)
+	return k != nil && k.whole
+}
+
 // Hash returns the Item.Hash of a file that List has returned; "" if its format has several documents.
 func (o *Options) Hash(f File) string {
 	k := kindOfName(f.Path)

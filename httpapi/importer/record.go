@@ -734,6 +734,9 @@ func (f *files) record(in *input, rec record) bool {
 		if f.IsForOneOwner() {
 			in.refusal = in.confine(&item.Doc)
 		}
+		if in.refusal == nil && f.UnitVectors {
+			in.refusal = checkLengths(&item.Doc)
+		}
 		if in.refusal != nil {
 			return false
 		}

@@ -120,6 +120,8 @@ type Options struct {
 	EmbeddedFiles map[string]bool
 	// DropVectors leaves out all vectors, whoever has made them.
 	DropVectors bool
+	// UnitVectors allows only vectors of length 1, for an import that creates its collection without naming a metric.
+	UnitVectors bool
 	// Separator is the column separator of tables; 0 detects it.
 	Separator rune
 	// Dates is the order of ambiguous dates such as 01/02/2024: DayFirst, MonthFirst, or AsText to keep all dates
@@ -388,7 +390,7 @@ type input struct {
 	file     *io.SectionReader // the copy in memory that randomAccess makes if seekable is nil
 	fileErr  error             // why there is no copy
 	unpacked *limit.Budget
-	refusal  error // why the rest of the file isn't read: see ErrOtherOwner
+	refusal  error // why the rest of the file isn't read: see ErrOtherOwner and ErrNoMetric
 
 	columns      columnRoles
 	single       bool // the import reads a single file, not a folder or an archive

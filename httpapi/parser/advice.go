@@ -20,6 +20,7 @@ var forAPI = strings.NewReplacer(
 	"--prefix NAME", "id_prefix",
 	`snipctl collection create NAME --embedder ""`, `create it with the embedder ""`,
 	"--force-owner needs --owner", "force_owner needs owner_type and owner_id",
+	"name the vectors' metric with --metric", "create the collection first, with the embedder \"\" and the metric",
 	"add --force-owner", "send force_owner=true",
 	"leave out --owner", "upload it for no owner",
 	" --text", " text_fields",

@@ -177,6 +177,7 @@ func (u *upload) parse(ctx context.Context) error {
 	if coll != nil {
 		options.Dimension = coll.Dimension
 	}
+	options.UnitVectors = coll == nil
 	options.IDsPerOwner = coll != nil && coll.IDsPerOwner
 	options.Owner = f.Owner
 	options.ForceOwner = f.ForceOwner

@@ -55,6 +55,7 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	flags.BoolVar(&j.DryRun, "dry-run", false, "")
 	flags.StringVar(&j.Embedder, "embedder", "", "")
 	flags.StringVar(&j.IDs, "ids", "", "")
+	flags.StringVar(&j.Metric, "metric", "", "")
 	flags.BoolVar(&o.ConfigFiles, "config-files", false, "")
 	flags.BoolVar(&o.DropVectors, "drop-vectors", false, "")
 	flags.BoolVar(&o.ForceOwner, "force-owner", false, "")

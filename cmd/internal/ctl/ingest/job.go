@@ -26,12 +26,12 @@ type Job struct {
 	Options    importer.Options
 	// HasWindow is set if Options.Window is given. Otherwise the window comes from the collection's model.
 	HasWindow bool
-	// Embedder and IDs are settings for the collection; "" leaves one as it is.
-	Embedder, IDs string
-	DryRun        bool
-	OnlyMissing   bool // store only the documents that the collection lacks
-	Force         bool // a sync holds nothing back, and OnlyMissing accepts any settings
-	ContinueFrom  int  // the number of the first document
+	// Embedder, IDs and Metric are settings for the collection; "" leaves one as it is.
+	Embedder, IDs, Metric string
+	DryRun                bool
+	OnlyMissing           bool // store only the documents that the collection lacks
+	Force                 bool // a sync holds nothing back, and OnlyMissing accepts any settings
+	ContinueFrom          int  // the number of the first document
 
 	Stdin  func() io.Reader
 	Stderr io.Writer
@@ -64,7 +64,13 @@ func (j *Job) Configure(ctx context.Context) error {
 	if j.IDs != "" {
 		in.IDs = &j.IDs
 	}
+	if j.Metric != "" {
+		in.Metric = &j.Metric
+	}
 	if err := j.importSettings(ctx, in); err != nil {
+		return err
+	}
+	if err := j.guardLengths(ctx); err != nil {
 		return err
 	}
 	if in == (wire.CollectionInput{}) {

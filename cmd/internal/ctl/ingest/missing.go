@@ -276,7 +276,7 @@ func sameVector(in wire.SnippetInput, stored wire.Snippet) bool {
 		return true
 	}
 	const rounding = 1e-5 // an import normalizes a vector again, which may change its last digits
-	return slices.EqualFunc(vectorOf(in), decodeVector(stored.VectorBase64), func(x, y float32) bool {
+	return slices.EqualFunc(importer.VectorOf(in), importer.DecodeVector(stored.VectorBase64), func(x, y float32) bool {
 		return math.Abs(float64(x-y)) <= rounding*math.Abs(float64(x))
 	})
 }

@@ -47,12 +47,11 @@ func (j *Job) checkOwners(
 	return refused, nil
 }
 
-// needsNoScan is an importer.Previous that skips the files in the map, and each file that becomes a single document. It
-// recognizes such a file by its hash, which other files lack.
+// needsNoScan is an importer.Previous that skips the files in the map, and each file that becomes a single document.
 type needsNoScan map[string]bool
 
 func (needsNoScan) FileOf(string) string { return "" }
 
-func (n needsNoScan) Unchanged(file string, hash func() string) ([]string, bool) {
-	return nil, n[file] || hash() != ""
+func (n needsNoScan) Unchanged(file string, _ func() string) ([]string, bool) {
+	return nil, n[file] || importer.IsOneDocument(file)
 }

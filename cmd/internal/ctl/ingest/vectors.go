@@ -1,11 +1,14 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -19,19 +22,67 @@ func ownDimension(item *importer.Item) int {
 	return len(item.Doc.Snippets[0].Vector)
 }
 
-// createForOwnVectors creates a missing collection without an embedder, if the source begins with vectors whose
-// dimension differs from the default embedder's. Creating the collection with only the flags' settings would give it
-// the default embedder, and the vectors wouldn't fit.
+// guardLengths keeps an import that creates its collection from scaling vectors, unless a metric is named. It scans the
+// beginning of the source, because a repetition would no longer be refused once the collection exists.
+func (j *Job) guardLengths(ctx context.Context) error {
+	if j.Metric != "" || j.Options.DropVectors {
+		return nil
+	}
+	const withoutCreating = true
+	if _, _, err := j.collection(j.Options).settings(ctx, withoutCreating); !remote.IsMissing(err) {
+		return nil // the import meets any other error again
+	}
+	j.Options.UnitVectors = true
+	if !j.canReadTwice() || !j.isFolder() && importer.IsOneDocument(j.Name) {
+		return nil
+	}
+	o := j.Options
+	o.Previous = needsNoScan(nil)
+	source, err := j.Open(o)
+	if err != nil {
+		return err
+	}
+	size := 0
+	for item := range source.Items {
+		size += item.Size()
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		case errors.Is(item.Err, importer.ErrNoMetric):
+			return fmt.Errorf("%s: %w", cmp.Or(item.File, j.Name), item.Err)
+		case size > maxHeldBytes:
+			return nil
+		}
+	}
+	return nil
+}
+
+// needsNoEmbedder reports whether the source has vectors that may not fit the default embedder. A pipe can't be
+// examined, but whoever names a metric has vectors.
+func (j *Job) needsNoEmbedder(ctx context.Context) (bool, error) {
+	if j.Metric != "" && !j.canReadTwice() {
+		return j.Name != "" && !j.Options.DropVectors, nil
+	}
+	if j.Metric != "" {
+		first := j.firstWithVector()
+		return dimensionOf(first) > 0 && first.EmbeddedBy != wire.EmbeddedByEmbedder, nil
+	}
+	dimension := j.firstDimension()
+	if dimension == 0 {
+		return false, nil
+	}
+	e, err := defaultEmbedder(ctx, j.Client)
+	return err == nil && e.Dimensions > 0 && e.Dimensions != dimension, err
+}
+
+// createForOwnVectors creates a missing collection without an embedder, if the source's vectors need that. Creating the
+// collection with only the flags' settings would give it the default embedder.
 func (j *Job) createForOwnVectors(ctx context.Context, settings wire.CollectionInput) error {
 	if settings.Embedder != nil {
 		return nil
 	}
-	dimension := j.firstDimension()
-	if dimension == 0 {
-		return nil
-	}
-	e, err := defaultEmbedder(ctx, j.Client)
-	if err != nil || e.Dimensions <= 0 || e.Dimensions == dimension {
+	needed, err := j.needsNoEmbedder(ctx)
+	if !needed {
 		return err
 	}
 	settings.Embedder = new("")
