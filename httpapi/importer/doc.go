@@ -41,6 +41,7 @@
 //	extended.go                  a document of the HTTP API that has further keys
 //	owner.go                     the caller's owner in place of the file's
 //	vectors.go, columns.go       a record's vector and owner, and the note on what each column became
+//	metric.go, owner.go          what a file may not bring: vectors that would be scaled, and other owners
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata
 //

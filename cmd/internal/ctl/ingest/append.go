@@ -215,7 +215,7 @@ func (a *appender) giveUp(ctx context.Context, stored *wire.Document, failure er
 
 // brokenOff returns err, and notes that the document may be incomplete. A note also survives an interrupt.
 func (a *appender) brokenOff(err error) error {
-	a.run.note(fmt.Sprintf("the document %q may be incomplete; repeat the import to complete it", a.doc.ID))
+	a.run.note(fmt.Sprintf("the document %+q may be incomplete; repeat the import to complete it", a.doc.ID))
 	return err
 }
 
