@@ -39,9 +39,9 @@
 //	header*.go, sheet*.go        the header of a table, and records from Excel's sheets
 //	record.go, row.go, ids.go    the document of a record, and its id
 //	extended.go                  a document of the HTTP API that has further keys
-//	owner.go                     the caller's owner in place of the file's
+//	owner.go                     a file that names another owner than its caller
 //	vectors.go, columns.go       a record's vector and owner, and the note on what each column became
-//	metric.go, owner.go          what a file may not bring: vectors that would be scaled, and other owners
+//	metric.go                    vectors that a new collection would scale
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata
 //
