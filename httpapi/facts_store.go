@@ -63,9 +63,18 @@ func (s *factStore) openView(ctx context.Context) error {
 		return err
 	}
 	s.view = v
-	s.c.index, s.c.term = v.AppliedPosition()
+	s.readAt(v.AppliedPosition())
 	s.coll, err = v.Collection(s.c.collection)
 	return err
+}
+
+// readAt notes the position of a state that was read. This node's later states are at least as fresh, so a recall asks
+// the leader only once. A write must also see what has refused its earlier attempt.
+func (s *factStore) readAt(index, term uint64) {
+	s.c.index, s.c.term = index, term
+	if !s.forWrite {
+		s.want.Reached = index
+	}
 }
 
 func (s *factStore) closeView() {
@@ -302,7 +311,7 @@ func (s *factStore) Search(ctx context.Context, in wire.SearchInput) (*wire.Sear
 	if err != nil || result.Found == nil {
 		return &wire.SearchResult{}, err
 	}
-	s.c.index, s.c.term = result.Index, result.Term
+	s.readAt(result.Index, result.Term)
 	return renderSearch(result.Found, result.Took), nil
 }
 

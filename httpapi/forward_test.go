@@ -96,6 +96,23 @@ func TestReadsIncludeWritesThroughTheSameNode(t *testing.T) {
 	reads("?min_index=9", session(9))
 }
 
+// At a far replica, each wait is a round trip to another region.
+func TestARecallWaitsForTheLeaderOnce(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 200, nil, "POST", "/v1/collections/c/remember", `{"text":"Ana drinks tea."}`)
+	waits := 0
+	n.onView = func(_ context.Context, c contract.Consistency) error {
+		if c.Level == contract.Linearizable && c.Reached == 0 {
+			waits++
+		}
+		return nil
+	}
+	n.want(t, 200, nil, "POST", "/v1/collections/c/recall", `{"text":"tea"}`)
+	if waits != 1 {
+		t.Errorf("the recall has waited %d times", waits)
+	}
+}
+
 func TestWritesWithoutALeader(t *testing.T) {
 	_, follower := startPair(t, nil)
 	follower.setLeader(contract.LeaderInfo{})
