@@ -111,13 +111,15 @@ func recallFacts(c *call) (_ *reply, err error) {
 // factVersions implements query.Versions for a request.
 type factVersions struct{ c *call }
 
-func (v factVersions) Former(ctx context.Context, want contract.Consistency, hits []snippet.Hit) ([]bool, error) {
-	if !slices.ContainsFunc(hits, func(h snippet.Hit) bool { return facts.HasLink(h.Document.Metadata) }) {
+func (v factVersions) Former(
+	ctx context.Context, want contract.Consistency, found *snippet.SearchResult,
+) ([]bool, error) {
+	if !slices.ContainsFunc(found.Hits, func(h snippet.Hit) bool { return facts.HasLink(h.Document.Metadata) }) {
 		return nil, nil
 	}
 	s := &factStore{c: v.c, want: want}
 	defer s.close()
-	return facts.Former(ctx, s, hits)
+	return facts.Former(ctx, s, found)
 }
 
 func (v factVersions) MayBeCurrent(

@@ -35,8 +35,10 @@ var unlessEdited, _ = snippet.ParseFilter("filter", MayBeCurrent(nil))
 func HasLink(metadata []byte) bool { return bytes.Contains(metadata, []byte(replacedByField)) }
 
 // Former reports for each hit whether its document is a former version. Most facts have one snippet, so that the hit
-// itself tells.
-func Former(ctx context.Context, s Store, hits []snippet.Hit) ([]bool, error) {
+// itself tells. If the search has left out a shard, a read might need that shard. So a hit that can't tell then counts
+// as a former version.
+func Former(ctx context.Context, s Store, found *snippet.SearchResult) ([]bool, error) {
+	hits := found.Hits
 	docs := make([]document, len(hits))
 	var long []snippet.Key
 	for i, hit := range hits {
@@ -55,21 +57,24 @@ func Former(ctx context.Context, s Store, hits []snippet.Hit) ([]bool, error) {
 		case hit.Document.SnippetCount == 1:
 			doc.inspectHashes(hashesOf(hit.Content))
 		default:
+			doc.former = true // until it has been read
 			long = append(long, doc.key())
 		}
 	}
 	m := newMemory(s)
-	if err := m.releaseNotes(ctx, docs); err != nil {
-		return nil, err
-	}
-	if err := m.load(ctx, long...); err != nil {
-		return nil, err
+	if len(found.MissingShards) == 0 {
+		if err := m.releaseNotes(ctx, docs); err != nil {
+			return nil, err
+		}
+		if err := m.load(ctx, long...); err != nil {
+			return nil, err
+		}
 	}
 	former := make([]bool, len(hits))
 	for i, doc := range docs {
 		former[i] = doc.former
-		if stored, isLong := m.loaded[doc.key()]; isLong {
-			former[i] = stored == nil || stored.former
+		if stored := m.loaded[doc.key()]; stored != nil {
+			former[i] = stored.former
 		}
 	}
 	return former, nil

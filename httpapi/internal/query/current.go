@@ -21,7 +21,7 @@ const maxFormerHits = 32
 // Versions know the former versions of the facts in a request's collection.
 type Versions interface {
 	// Former reports for each hit whether it is a former version. It returns nil, without a read, if none has a link.
-	Former(ctx context.Context, c contract.Consistency, hits []snippet.Hit) ([]bool, error)
+	Former(ctx context.Context, c contract.Consistency, found *snippet.SearchResult) ([]bool, error)
 	// MayBeCurrent returns a filter that leaves out most former versions among the documents that q searches. Unless
 	// it is exact, it also leaves out the versions that are current because their text was edited.
 	MayBeCurrent(ctx context.Context, c contract.Consistency, q *snippet.Search) (_ *snippet.Filter, exact bool, _ error)
@@ -79,7 +79,7 @@ func (s *Searcher) readCurrent(
 
 // dropFormer removes the former versions from the hits. If it has dropped so many, it also removes all later hits.
 func dropFormer(ctx context.Context, p prepared, found *snippet.SearchResult, most int) (dropped int, _ error) {
-	former, err := p.Versions.Former(ctx, p.Consistency, found.Hits)
+	former, err := p.Versions.Former(ctx, p.Consistency, found)
 	if err != nil || former == nil {
 		return 0, err
 	}
