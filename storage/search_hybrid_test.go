@@ -2,7 +2,9 @@ package storage
 
 import (
 	"context"
+	"fmt"
 	"math"
+	"slices"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -63,6 +65,58 @@ func TestHybridSearchFollowsTheSideThatKnows(t *testing.T) {
 		must(t, err)
 		if got := r.Hits[0].Document.ID; got != test.notes[0].text {
 			t.Errorf("%s: the first hit is %q, want %q", test.what, got, test.notes[0].text)
+		}
+	}
+}
+
+// The snippets that the operators rule out are the nearest, and more than a hybrid search fuses.
+func TestOperatorsHoldForTheHitsByVector(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	commit(t, db, func(b *Batch) {
+		c := newCollection(t, b, "c")
+		c.Dimension = 2
+		add := func(id, content string, o snippet.Owner, angle float64) {
+			c.LastOrdinal++
+			d := &snippet.Document{ID: id, Owner: o, Ordinal: c.LastOrdinal, SnippetCount: 1, EmbeddedCount: 1,
+				CreatedMs: int64(c.LastOrdinal) * dayMs, Metadata: fmt.Appendf(nil, `{"name":%q}`, id)}
+			s := &snippet.Snippet{Number: c.NextSnippet, Content: content, ContentHash: snippet.HashContent(content),
+				Revision: c.LastOrdinal, Embedded: true, Model: "m",
+				Vector: snippet.VectorOf([]float32{float32(math.Cos(angle)), float32(math.Sin(angle))})}
+			c.NextSnippet++
+			must(t, b.PutSnippet(c.ID, d, s, true))
+			must(t, b.PutDocument(c.ID, d, nil))
+		}
+		add("waitress", "Waitress is a server for Windows", owner(1), 1)
+		add("cookies", "Cookies are signed", owner(1), 1.2)
+		add("other", "Windows has a firewall", owner(2), 1.1)
+		for i := range 300 {
+			add(fmt.Sprint("g", i), "Gunicorn is a production server", owner(1), float64(i)/1000)
+		}
+		must(t, b.PutCollection(c))
+	})
+	notCookies, err := snippet.ParseFilter("filter", []byte(`{"name":{"$ne":"cookies"}}`))
+	must(t, err)
+	all := []string{"cookies", "other", "waitress"}
+	one := []snippet.Owner{owner(1)}
+	for _, test := range []struct {
+		q    snippet.Search
+		want []string
+	}{
+		{snippet.Search{Text: "server -gunicorn"}, all},
+		{snippet.Search{Text: `server -"production server"`, Fusion: snippet.RRF}, all},
+		{snippet.Search{Text: "-guni*"}, all},
+		{snippet.Search{Text: "server -gunicorn", RecencyMs: dayMs}, all},
+		{snippet.Search{Text: "server -gunicorn", Owners: one}, []string{"cookies", "waitress"}},
+		{snippet.Search{Text: "server -gunicorn", Filter: notCookies}, []string{"other", "waitress"}},
+		{snippet.Search{Text: "server +windows"}, []string{"other", "waitress"}},
+		{snippet.Search{Text: "server +windows", Owners: one}, []string{"waitress"}},
+		{snippet.Search{Text: "server +kubernetes"}, []string{}},
+		{snippet.Search{Text: "production -gunicorn", Syntax: snippet.Plain, Limit: 1}, []string{"g0"}},
+		{snippet.Search{Text: "server -gunicorn", Mode: snippet.ByVector, Limit: 1}, []string{"g0"}},
+	} {
+		test.q.Vector = snippet.VectorOf([]float32{1, 0})
+		if got := find(t, db, test.q); !slices.Equal(got, test.want) {
+			t.Errorf("%+v finds %v, want %v", test.q, got, test.want)
 		}
 	}
 }

@@ -104,7 +104,7 @@ func compareSeveralWithOne(t *testing.T, dim int) {
 	for range 200 {
 		q := snippet.Search{
 			Text: pick("quorum", "leader election", `"leader election"`, "caf*", "café", "cafè log", "+term -index",
-				"commit entry voter", "nothing", "the snapshot of a term"),
+				"commit entry voter", "nothing", "the snapshot of a term", "log -quorum", "voter +cafè -leader"),
 			Vector:       noteVector(r, dim),
 			Mode:         snippet.Mode(pick("text", "vector", "hybrid")),
 			Fusion:       snippet.Fusion(pick("relative", "rrf", "dbsf")),

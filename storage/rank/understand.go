@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/internal/unixms"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
 )
 
 // This file implements query understanding. Package language finds the speakers and dates in the text of a search, and
@@ -39,7 +40,7 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	if !q.Understand || len(q.Text) > maxUnderstoodBytes {
 		return c, nil
 	}
-	if c.Turns, err = language.CountTurns(q.Text, docFreq); err != nil {
+	if c.Turns, err = language.CountTurns(Wanted(q, q.Text), docFreq); err != nil {
 		return c, err
 	}
 	// A time in the search's options overrides a date in its text. OnlyUnderstand asks for the speakers alone.
@@ -60,12 +61,21 @@ func FindClues(q *snippet.Search, docFreq func(term string) (int, error), create
 	return c, err
 }
 
+// Wanted returns the text of a search, or its correction, without what it excludes. An excluded word names no speaker
+// and no date.
+func Wanted(q *snippet.Search, query string) string {
+	if !q.ParsesOperators() {
+		return query
+	}
+	return text.Wanted(query)
+}
+
 // datesOf returns the dates in the text of a search.
 func datesOf(q *snippet.Search) language.Dates {
 	if q.UserTime.IsZero() {
-		return language.DatesIn(q.Text, q.NowMs)
+		return language.DatesIn(Wanted(q, q.Text), q.NowMs)
 	}
-	return language.DatesAt(q.Text, q.UserTime)
+	return language.DatesAt(Wanted(q, q.Text), q.UserTime)
 }
 
 // notAfterNow limits a time to that of the search. A document from the future must not decide the year.
@@ -119,6 +129,8 @@ func (c *Clues) add(other Clues) {
 // Understanding is what the text of a search says besides its words.
 type Understanding struct {
 	snippet.Understood
+	// Wanted is the text that was understood.
+	Wanted string
 	// DateWords are the words of the query from which the period Around was derived, as they were typed.
 	DateWords string
 	question  language.Question
@@ -131,7 +143,8 @@ type Understanding struct {
 // Understand returns what the text of a search names, and the search to run: q, or a copy that has the period as
 // Around. snippets is the number of searched snippets.
 func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *snippet.Search) {
-	u := Understanding{question: language.Parse(q.Text, c.Turns, snippets), twoVectors: q.HasTwoVectors()}
+	u := Understanding{Wanted: Wanted(q, q.Text), twoVectors: q.HasTwoVectors()}
+	u.question = language.Parse(u.Wanted, c.Turns, snippets)
 	u.hasSpeaker = u.question.Preferred != ""
 	u.Speakers = u.question.Speakers
 	u.WithoutNames = u.question.WithoutNames

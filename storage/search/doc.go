@@ -8,6 +8,7 @@
 //	permits.go     the queue in which searches wait for CPU time
 //	filter.go      pre-filtering and post-filtering
 //	selection.go   the snippets that a filter keeps
+//	operators.go   +required and -excluded as a filter for the vectors
 //	text.go        the best hits by text, and typos
 //	vectors.go     the best hits by vector: exact, approximate, or without the cache
 //	fusion.go      the vector scores that a hybrid search fuses

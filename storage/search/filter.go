@@ -71,7 +71,7 @@ func (x *searcher) resolve(exhaustive bool) error {
 // keeps reports whether the filter keeps a snippet. While the filter is unresolved, it reads the snippet's document,
 // and after maxPostFiltered documents it resolves the filter.
 func (x *searcher) keeps(number uint64) (bool, error) {
-	if !x.filtered() {
+	if x.selected == nil && !x.filtered() {
 		return true, nil
 	}
 	if len(x.verdicts) >= maxPostFiltered {

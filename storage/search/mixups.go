@@ -54,10 +54,11 @@ func (x *searcher) names() *queryNames {
 		return x.queryNames
 	}
 	analyzer := string(x.coll.Analyzer)
-	corrected := cmp.Or(x.parsed, x.q.Text)
-	typed := text.NamesIn(analyzer, x.q.Text)
+	wanted := rank.Wanted(x.q, x.q.Text)
+	corrected := rank.Wanted(x.q, cmp.Or(x.parsed, x.q.Text))
+	typed := text.NamesIn(analyzer, wanted)
 	x.queryNames = &queryNames{typed: typed, corrected: typed, question: strings.TrimSpace(corrected)}
-	if corrected != x.q.Text {
+	if corrected != wanted {
 		x.queryNames.corrected = text.NamesIn(analyzer, corrected)
 	}
 	return x.queryNames

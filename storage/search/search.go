@@ -111,6 +111,8 @@ type searcher struct {
 	index      *text.Index
 	textQuery  *text.Query
 	textScores textScores
+	// conditions caches those of textQuery for applyOperators.
+	conditions *text.Conditions
 	// parsed is the text of textQuery, with typos corrected.
 	parsed string
 	// outdated means that the text is searched in an index that may lack some of its terms.

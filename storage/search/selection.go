@@ -16,6 +16,8 @@ type Selection struct {
 	Sorted []uint64
 	// Set is the dense form. The search frees it when it is closed.
 	Set *bitset.Set
+	// meetsOperators means that searcher.applyOperators has narrowed the selection.
+	meetsOperators bool
 }
 
 func (s *Selection) has(number uint64) bool {

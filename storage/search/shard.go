@@ -135,6 +135,9 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 			return err
 		}
 	}
+	if x.index != nil {
+		x.index.Global = all.Text
+	}
 	found, err := x.mayFind()
 	if err != nil {
 		return err
@@ -156,7 +159,6 @@ func (x *searcher) lists(lists *rank.Candidates, all *rank.Counts, match, near i
 		}
 	}
 	if match > 0 {
-		x.index.Global = all.Text
 		if matching, _, err = x.matching(match, slices.Concat(nearest, whole)); err != nil {
 			return err
 		}

@@ -100,7 +100,7 @@ func (x *searcher) resolveLabel(traits rank.Traits, content string) (rank.Traits
 	}
 	// Ignore the search's filter: whether a label names a person doesn't depend on which turns the filter keeps.
 	unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
-	speaks, err := x.labels.IsSpeaker(x.q.Text, content, x.counts.Snippets, unfiltered)
+	speaks, err := x.labels.IsSpeaker(x.understanding.Wanted, content, x.counts.Snippets, unfiltered)
 	if err != nil {
 		return 0, err
 	}

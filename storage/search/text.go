@@ -91,7 +91,7 @@ func (x *searcher) countText(counts *rank.Counts, corrected string) (err error) 
 		return err
 	}
 	counts.Text, err = x.index.Count(x.ctx, x.textQuery)
-	return err
+	return textError(err)
 }
 
 // content reads the text of a snippet, which must exist.
@@ -198,11 +198,16 @@ func (x *searcher) topTexts(want int) (hits []rank.Scored, cut bool, err error) 
 			x.textScores.offer(hit.Number, hit.Score)
 		}
 	})
-	if broad, ok := errors.AsType[*text.TooBroadError](err); ok {
-		err = &snippet.FieldError{Field: "text", Reason: "can't be searched for: " + broad.Reason}
-	}
 	hits, cut = top.WithTied()
-	return hits, cut, err
+	return hits, cut, textError(err)
+}
+
+// textError blames the search's text for an error of the index, if that text is too broad.
+func textError(err error) error {
+	if broad, ok := errors.AsType[*text.TooBroadError](err); ok {
+		return &snippet.FieldError{Field: "text", Reason: "can't be searched for: " + broad.Reason}
+	}
+	return err
 }
 
 // textScores are the BM25 scores of some snippets, by number. NaN marks a requested snippet without a match yet.

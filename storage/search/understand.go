@@ -23,7 +23,7 @@ func (x *searcher) clues() (rank.Clues, error) {
 	if err != nil {
 		return clues, err
 	}
-	return clues, language.CountExchanges(x.q.Text, clues.Turns, x.passages)
+	return clues, language.CountExchanges(rank.Wanted(x.q, x.q.Text), clues.Turns, x.passages)
 }
 
 // understand sets what the text names, given the clues and the number of snippets of all searched databases.

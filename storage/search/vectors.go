@@ -132,6 +132,9 @@ func (x *searcher) minSimilarity() float64 {
 
 // nearest returns the want snippets with the nearest vectors, or all if there are fewer; then all is true.
 func (x *searcher) nearest(want int) (best []rank.Scored, all bool, err error) {
+	if err := x.applyOperators(); err != nil {
+		return nil, false, err
+	}
 	// A search that begins with post-filtering doesn't use the approximate index, because the order of its hits would
 	// change once the filter is resolved. The exception is a search of vectors that are spilled to disk: an exact scan
 	// would read them all, which costs more than a stable order is worth.

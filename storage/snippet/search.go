@@ -148,6 +148,9 @@ func (s *Search) Filtered() bool {
 		s.CreatedSince != nil || s.CreatedBefore != nil
 }
 
+// ParsesOperators reports whether the text may have operators.
+func (s *Search) ParsesOperators() bool { return s.Syntax != Plain && s.Mode != ByVector }
+
 // PrefersTime reports whether the ranking depends on when documents were written.
 func (s *Search) PrefersTime() bool { return s.RecencyMs > 0 || s.Around.Bounded() }
 

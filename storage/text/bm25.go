@@ -364,7 +364,7 @@ func (s *search) term(c Clause) (term, error) {
 	var gathered []Posting
 	var err error
 	switch {
-	case len(c.Terms) > 1:
+	case len(c.Terms) > 1 || c.symbols != nil:
 		gathered, err = s.phrase(c)
 	case c.Prefix:
 		gathered, err = s.prefix(c.Terms[0], c.Unaccented)

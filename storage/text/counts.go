@@ -2,7 +2,6 @@ package text
 
 import (
 	"context"
-	"strings"
 )
 
 // Counts are the collection statistics of BM25. When a collection is split among shards, each shard reports its counts
@@ -99,9 +98,12 @@ func (c *Counts) Add(other *Counts) {
 
 // name is the key of a term in Counts.DocFreq. Shards exchange these keys.
 func (t *term) name() string {
-	name := strings.Join(t.Terms, " ")
-	if t.Prefix {
+	name := t.spelling()
+	switch {
+	case t.Prefix:
 		name += "*"
+	case len(t.symbols) == 1: // it matches other snippets than the term with this spelling does
+		name += `"`
 	}
 	return name
 }

@@ -13,6 +13,8 @@
 //	compounds.go   extra tokens for identifiers, versions and dates
 //	tokens.go      the tokens of a snippet, with terms for the speaker of a turn, encoded for indexing
 //	query.go       parsing queries: word, +required, -excluded, "a phrase", prefix*
+//	symbols.go     operators and phrases with words such as C++ and .NET
+//	conditions.go  all snippets that satisfy +required and -excluded, for a hybrid search
 //	forms.go       expanding the words of a query to their other forms
 //	typos.go       correcting the words of a query that no snippet has
 //	names.go       applying package language's rules about names

@@ -256,7 +256,28 @@ func TestTopHitsEqualAFullScan(t *testing.T) {
 			}
 			q := parsed(t, ix, strings.Join(query, " "))
 			all := p.search(q)
+			checkConditions(t, p, ix, q, fmt.Sprintf("seed %d: %q", seed, query))
 			checkSearch(t, r, ix, q, all, fmt.Sprintf("seed %d: %q", seed, query))
+		}
+	}
+}
+
+// checkConditions compares the conditions of a query with the hits that it has with a further word of all texts.
+func checkConditions(t *testing.T, p *fullScan, ix *Index, q *Query, what string) {
+	t.Helper()
+	conditions, err := ix.Conditions(t.Context(), q)
+	if err != nil {
+		t.Fatalf("%s: %v", what, err)
+	}
+	anyWord := Clause{Terms: []string{""}, Prefix: true, Times: 1}
+	hits := p.search(&Query{Clauses: append(slices.Clone(q.Clauses), anyWord)})
+	for _, text := range p.texts {
+		want := len(hits) > 0 && hits[0].Number == text.number
+		if want {
+			hits = hits[1:]
+		}
+		if conditions.Hold(text.number) != want {
+			t.Fatalf("%s: the conditions hold for %q: %v, want %v", what, text.content, !want, want)
 		}
 	}
 }

@@ -83,7 +83,11 @@ func (q *Query) positiveTerms() *queryTerms {
 		switch {
 		case c.Not:
 		case c.Prefix:
-			q.terms.prefixes[c.Terms[0]] = true
+			last := len(c.Terms) - 1
+			q.terms.prefixes[c.Terms[last]] = true
+			for _, term := range c.Terms[:last] {
+				q.terms.terms[term] = true
+			}
 		default:
 			for _, term := range c.Terms {
 				q.terms.terms[term] = true

@@ -97,7 +97,7 @@ func TestAPhraseIsCounted(t *testing.T) {
 		{"a b a", "a b a b a", 2},
 		{"a b", "b a", 0},
 	} {
-		if got := newPattern(strings.Fields(test.phrase)).count(a, test.text); got != test.want {
+		if got := newPattern(Clause{Terms: strings.Fields(test.phrase)}).count(a, test.text); got != test.want {
 			t.Errorf("%q is %d times in %q, want %d", test.phrase, got, test.text, test.want)
 		}
 	}

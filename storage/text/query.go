@@ -2,6 +2,7 @@ package text
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"strings"
 	"unicode"
@@ -23,9 +24,14 @@ type Query struct {
 
 // Clause is a term, a prefix or a phrase. BM25 scores each clause like a single term.
 type Clause struct {
-	// Terms has a single term or prefix, or the terms of a phrase.
-	Terms  []string
+	// Terms has a single term, or the terms of a phrase.
+	Terms []string
+	// Prefix means that the last of the terms is a prefix.
 	Prefix bool
+	// symbols is nil, or has the symbols that each of the terms must have in the text.
+	symbols []symbols
+	// joined has the words before the prefix of a phrase, as they are spelled in camelCase.
+	joined string
 	// Unaccented has the spellings of a single term without its accents. For a prefix, it has terms that match although
 	// they don't begin with the prefix: "databases*" also finds the stem "databas".
 	Unaccented []string
@@ -63,39 +69,93 @@ type Clause struct {
 // contain "-la" literally.
 func Parse(a *Analyzer, s string) *Query {
 	s = strings.TrimSpace(s)
-	if strings.ContainsAny(s, "\n\r") {
+	if hasSeveralLines(s) {
 		return ParsePlain(a, s)
 	}
 	p := newParser(a, s)
-	numbers := slices.ContainsFunc(strings.Fields(s), func(word string) bool {
-		return (word[0] == '+' || word[0] == '-') && operand(word[1:], false)
-	})
-	for i := 0; i < len(s); {
-		r, size := utf8.DecodeRuneInString(s[i:])
-		if unicode.IsSpace(r) {
-			i += size
-			continue
+	for piece := range pieces(s) {
+		c := Clause{Must: piece.sign == "+", Not: piece.sign == "-"}
+		if piece.isQuoted {
+			p.phrase(c, piece.text)
+		} else {
+			p.word(c, piece.text)
 		}
-		var c Clause
-		sign := 0
-		if (r == '+' || r == '-') && operand(s[i+1:], numbers) {
-			c.Must, c.Not = r == '+', r == '-'
-			sign = 1
-		}
-		if phrase, size := quoted(s[i+sign:]); size > 0 {
-			p.phrase(c, phrase)
-			i += sign + size
-			continue
-		}
-		end := strings.IndexFunc(s[i:], unicode.IsSpace)
-		if end < 0 {
-			end = len(s) - i
-		}
-		p.word(c, s[i:i+end], sign)
-		i += end
 	}
 	p.markNames(s)
 	return p.done()
+}
+
+// Wanted returns what a query with operators asks for: the query without what it excludes, and without the + of what it
+// requires. Whatever reads a query as a sentence, as a model does, would take an excluded word for its subject.
+func Wanted(query string) string {
+	s := strings.TrimSpace(query)
+	if !strings.ContainsAny(s, "+-") || hasSeveralLines(s) {
+		return query
+	}
+	var wanted strings.Builder
+	copied := 0
+	for piece := range pieces(s) {
+		switch piece.sign {
+		case "+":
+			wanted.WriteString(s[copied:piece.from])
+			copied = piece.from + 1
+		case "-":
+			wanted.WriteString(strings.TrimRightFunc(s[copied:piece.from], unicode.IsSpace))
+			copied = piece.to
+		}
+	}
+	if copied == 0 {
+		return query
+	}
+	return strings.TrimSpace(wanted.String() + s[copied:])
+}
+
+func hasSeveralLines(s string) bool { return strings.ContainsAny(s, "\n\r") }
+
+// piece is a quoted phrase of a query, or else what stands between white space.
+type piece struct {
+	from, to int    // offsets in the query, which include the sign and the quotation marks
+	sign     string // the operator + or -, or ""
+	text     string
+	isQuoted bool
+}
+
+// pieces yields the pieces of a query with operators.
+func pieces(s string) iter.Seq[piece] {
+	return func(yield func(piece) bool) {
+		numbers := slices.ContainsFunc(strings.Fields(s), func(word string) bool { return hasOperator(word, false) })
+		for i := 0; i < len(s); {
+			if r, size := utf8.DecodeRuneInString(s[i:]); unicode.IsSpace(r) {
+				i += size
+				continue
+			}
+			next := piece{from: i}
+			if hasOperator(s[i:], numbers) {
+				next.sign = s[i : i+1]
+				i++
+			}
+			var size int
+			next.text, size = quoted(s[i:])
+			next.isQuoted = size > 0
+			if !next.isQuoted {
+				next.text = firstField(s[i:])
+				size = len(next.text)
+			}
+			i += size
+			next.to = i
+			if !yield(next) {
+				return
+			}
+		}
+	}
+}
+
+// firstField returns s up to its first white space.
+func firstField(s string) string {
+	if end := strings.IndexFunc(s, unicode.IsSpace); end >= 0 {
+		return s[:end]
+	}
+	return s
 }
 
 // ParsePlain parses a query in which no character is an operator.
@@ -122,12 +182,17 @@ func (q *Query) MarkDate(a *Analyzer, words string) {
 	}
 }
 
-// operand reports whether a + or - before s is an operator. If s begins with a number, the result is numbers.
-func operand(s string, numbers bool) bool {
-	if s == "" || s[0] == '+' || s[0] == '-' {
+// hasOperator reports whether s begins with a + or - that is an operator. If a number follows, the result is numbers.
+func hasOperator(s string, numbers bool) bool {
+	isSign := func(c byte) bool { return c == '+' || c == '-' }
+	if len(s) < 2 || !isSign(s[0]) || isSign(s[1]) {
 		return false
 	}
-	for _, r := range s {
+	// "ls -a" and "sed -i" name options. As operators, they would exclude most English texts.
+	if s[0] == '-' && stopWords()[Standard][s[1:2]] && strings.TrimRight(firstField(s[2:]), ".,;:!?") == "" {
+		return false
+	}
+	for _, r := range s[1:] {
 		switch {
 		case unicode.IsSpace(r):
 			return false
@@ -238,6 +303,7 @@ func (p *parser) phrase(c Clause, s string) {
 	plain, _, _ := p.split(s)
 	if len(plain) > 1 || c.Must || c.Not {
 		c.Terms = plain
+		c.symbols = symbolsOf(p.analyzer, s)
 		p.put(c)
 	}
 	if !c.Must && !c.Not {
@@ -245,27 +311,54 @@ func (p *parser) phrase(c Clause, s string) {
 	}
 }
 
-// word adds a whitespace-delimited piece of the query. sign is 1 if the piece begins with an operator, otherwise 0.
-func (p *parser) word(c Clause, s string, sign int) {
+// word adds a whitespace-delimited piece of the query, without its sign.
+func (p *parser) word(c Clause, s string) {
 	plain, variants, last := p.split(s)
+	isOptional := !c.Must && !c.Not
+	isPrefix := len(plain) > 0 && s[last:] == "*"
 	switch {
-	case len(plain) == 1 && s[last:] == "*":
-		c.Prefix = true
-		c.Terms = []string{p.prefix(s[:last], plain[0])}
-		c.Unaccented = append(slices.Clip(p.unaccented[plain[0]]), plain[0])
-		p.put(c)
-		return
-	case sign == 0:
+	case isPrefix:
+		p.put(p.withPrefix(c, s, plain))
+		if isOptional && len(plain) > 1 {
+			p.optional(plain, variants) // as for an optional phrase
+		}
+	case isOptional:
 		p.optional(plain, variants) // "bufio.Scanner" is two terms
-		return
+	default:
+		c.Terms = plain
+		c.symbols = symbolsOf(p.analyzer, s)
+		if c.Not && (c.symbols == nil || c.symbols[0].after == "") { // -C++ is no option of a command
+			p.spareOption("-" + s)
+		}
+		p.put(c)
 	}
+}
+
+// spareOption keeps an exclusion such as -la from applying to the texts that have it literally.
+func (p *parser) spareOption(s string) {
+	_, variants, _ := p.split(s)
 	for _, word := range variants {
-		if c.Not && word[0] == '-' {
+		if word[0] == '-' {
 			p.put(Clause{Terms: []string{word}, OverridesNot: true})
 		}
 	}
-	c.Terms = plain
-	p.put(c)
+}
+
+// withPrefix returns the clause for a word s that ends with a *, given its plain tokens. With several tokens, as in
+// before_req*, that is a phrase which ends with a prefix.
+func (p *parser) withPrefix(c Clause, s string, plain []string) Clause {
+	var typed []string
+	p.analyzer.Each(s, func(w Token) {
+		if w.Kind == Plain {
+			typed = append(typed, s[w.From:w.To])
+		}
+	})
+	last := len(plain) - 1
+	c.Prefix = true
+	c.Terms = append(slices.Clone(plain[:last]), p.prefix(typed[last], plain[last]))
+	c.Unaccented = append(slices.Clip(p.unaccented[plain[last]]), plain[last])
+	c.joined = strings.Join(typed[:last], "")
+	return c
 }
 
 // prefix returns the normalized prefix. It isn't stemmed, because that would change it.
@@ -286,7 +379,7 @@ func (p *parser) put(c Clause) {
 	if len(c.Terms) == 0 {
 		return
 	}
-	key := clauseKey{strings.Join(c.Terms, "\x00"), c.Must, c.Not, c.Prefix, c.OverridesNot}
+	key := clauseKey{c.spelling(), c.Must, c.Not, c.Prefix, c.OverridesNot}
 	if at, ok := p.seen[key]; ok {
 		p.query.Clauses[at].Times++
 		return

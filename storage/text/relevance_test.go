@@ -205,6 +205,42 @@ func TestOperators(t *testing.T) {
 	}
 }
 
+func TestOperatorsTellSymbolsAndIdentifiersApart(t *testing.T) {
+	languages := []string{"a C++ developer", "a C# developer", "a C developer", "developer: C++17, gcc -c",
+		"an ASP.NET developer", "a developer on the net", "count++"}
+	code := []string{"def before_request(f)", "@app.before_request", "onBeforeRequest()", "before you request it",
+		"request before", "before_send(request)", "load_databases"}
+	for _, test := range []struct {
+		texts []string
+		query string
+		want  []int
+	}{
+		{languages, "developer -C++", []int{1, 2, 4, 5}},
+		{languages, `developer -"c++"`, []int{1, 2, 4, 5}},
+		{languages, "+C++", []int{0, 3}},
+		{languages, "+C++17", []int{3}},
+		{languages, "+C#", []int{1}},
+		{languages, "+developer +C -gcc", []int{2}},
+		{languages, "developer -C", []int{0, 1, 3, 4, 5}},
+		{languages, `+"C# developer"`, []int{1}},
+		{languages, "+.NET", []int{4}},
+		{languages, "+net -.NET", []int{5}},
+		{languages, "+count", []int{6}},
+		{code, "+before_req*", []int{0, 1, 2}},
+		{code, "+app.before_r*", []int{1}},
+		{code, "before -before_req*", []int{3, 4, 5}},
+		{code, "+load_databases*", []int{6}},
+	} {
+		for _, analyzer := range []string{Standard, englishName} {
+			got := ranked(t, analyzer, test.query, test.texts...)
+			slices.Sort(got)
+			if !slices.Equal(got, test.want) {
+				t.Errorf("%s: %q finds %v, want %v", analyzer, test.query, got, test.want)
+			}
+		}
+	}
+}
+
 func TestTitles(t *testing.T) {
 	a, _ := New(Standard)
 	titles := []string{"Parental leave", "Travel", "", "Leave it, parental advisory", "Tea", "Tea"}

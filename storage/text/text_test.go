@@ -30,7 +30,9 @@ func TestQueriesAreParsed(t *testing.T) {
 		{"read a File", "read a file"},
 		{"+read -line", "+read ~-line -line"},
 		{`say "a file" +"b c" -"d e"`, `say "a file" a file +"b c" -"d e"`},
-		{"bufio.Scan* scan*", "bufio scan bufioscan scan*"},
+		{"bufio.Scan* scan*", `"bufio scan"* bufio scan bufioscan scan*`},
+		{"+C# -C++ -.NET", "+c# -c++ -.net"},
+		{"ls -a, sed -i", "ls a -a sed i -i"},
 		{"+bufio.Scanner", `+"bufio scanner"`},
 		{"C++ - a + b * well-known", "c c++ a b well known wellknown"},
 		{`5" or "6`, "5 or 6"},
@@ -44,10 +46,26 @@ func TestQueriesAreParsed(t *testing.T) {
 	}
 }
 
+func TestWantedLeavesOutWhatAQueryExcludes(t *testing.T) {
+	for query, want := range map[string]string{
+		"production server -gunicorn":         "production server",
+		`-old +new -"two words" "a -b" -pre*`: `new "a -b"`,
+		"-all":                                "",
+		"+room -7":                            "room",
+		" commit --amend at -40, +1 a-b ":     " commit --amend at -40, +1 a-b ",
+		"what does ls -a do?":                 "what does ls -a do?",
+		"a list:\n-one":                       "a list:\n-one",
+	} {
+		if got := Wanted(query); got != want {
+			t.Errorf("%q wants %q, not %q", query, want, got)
+		}
+	}
+}
+
 func describe(q *Query) string {
 	var list []string
 	for _, c := range q.Clauses {
-		s := strings.Join(c.Terms, " ")
+		s := c.spelling()
 		if len(c.Terms) > 1 {
 			s = `"` + s + `"`
 		}
@@ -201,6 +219,9 @@ func FuzzParse(f *testing.F) {
 			}
 		}
 		Highlight(a, q, s)
+		if wanted := Wanted(query); len(wanted) > len(query) {
+			t.Fatalf("%q wants %q", query, wanted)
+		}
 	})
 }
 

@@ -71,7 +71,7 @@ func (s *Searcher) rerank(ctx context.Context, r Request, q *snippet.Search, res
 	if q.Offset >= RerankDepth {
 		return
 	}
-	if err := s.reorder(ctx, r, q.Text, result); err != nil {
+	if err := s.reorder(ctx, r, cmp.Or(modelText(q), q.Text), result); err != nil {
 		result.Warn("the hits were not reranked: " + err.Error())
 	}
 	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]

@@ -235,6 +235,9 @@ func (s *Searcher) embedText(
 		q.Mode = snippet.ByVector
 	}
 	switch {
+	case modelText(q) == "": // the text only excludes, so no vector could be near it
+		q.Mode = snippet.ByText
+		return "", nil
 	case s.Embedders == nil:
 		err = MissingEmbedder(coll.LatestEmbedder())
 	case hasOldVectors(coll):
@@ -246,7 +249,7 @@ func (s *Searcher) embedText(
 		}
 		err = s.embedQuery(ctx, coll, q, named)
 	}
-	if err == nil && !s.Embedders.CanRead(coll.Embedder, q.Text) {
+	if err == nil && !s.Embedders.CanRead(coll.Embedder, modelText(q)) {
 		return searchWordsInstead(coll, q), nil
 	}
 	if err == nil {

@@ -59,6 +59,26 @@ func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 	}
 }
 
+func TestTheEmbedderGetsNoExcludedWord(t *testing.T) {
+	const typed = "+production server -gunicorn"
+	for _, c := range []struct {
+		q    snippet.Search
+		want []string
+	}{
+		{snippet.Search{Text: typed}, []string{"production server"}},
+		{snippet.Search{Text: typed, Syntax: snippet.Plain}, []string{typed}},
+		{snippet.Search{Text: typed, Mode: snippet.ByVector}, []string{typed}},
+		{snippet.Search{Text: "-gunicorn", Mode: snippet.Hybrid}, nil},
+	} {
+		n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}}
+		s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
+		_, err := s.Search(t.Context(), Request{Collection: "c"}, &c.q)
+		if err != nil || !slices.Equal(n.texts, c.want) {
+			t.Errorf("%+v: embedded %q, %v; want %q", c.q, n.texts, err, c.want)
+		}
+	}
+}
+
 // pairNode is a talkNode whose model answers two queries only when it has both, and refuses one text.
 type pairNode struct {
 	talkNode

@@ -61,6 +61,14 @@ func (s *Set) Has(number uint64) bool {
 	return i < uint64(len(s.words)) && s.words[i]>>(number%64)&1 == 1
 }
 
+// Intersect removes the numbers that another set lacks. word returns that set's bits for the 64 numbers from a multiple
+// of 64 on.
+func (s *Set) Intersect(word func(from uint64) uint64) {
+	for i := range s.words {
+		s.words[i] &= word(s.base + 64*uint64(i))
+	}
+}
+
 // Positions returns the indexes of those numbers that are in the set. It writes them to a buffer that is at least as
 // long as numbers. It doesn't branch on the bits, which the CPU couldn't predict.
 func (s *Set) Positions(numbers []uint64, buffer []uint16) []uint16 {
