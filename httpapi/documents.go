@@ -159,8 +159,10 @@ func listDocuments(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.warnIfNotMetadata(q, page)
 	missing := c.reportMissingShards(v)
+	if len(missing) == 0 { // otherwise a missing shard may have the field
+		c.warnOfListedFields(v, coll, q, page)
+	}
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)
 	for i := range page.Documents {

@@ -28,19 +28,6 @@ func TestACursorBelongsToItsFieldAndPeriod(t *testing.T) {
 	}
 }
 
-func TestOrderByWarnsOfAFieldOfTheDocument(t *testing.T) {
-	n := startNode(t, nil)
-	n.want(t, 201, nil, "PUT", notes+"/docs/a", `{"content":"x"}`)
-	n.want(t, 201, nil, "PUT", notes+"/docs/b", `{"content":"x","metadata":{"updated_at":1}}`)
-	warns := map[string]bool{"-created_at": true, "metadata.due": true, "updated_at": false, "due": false}
-	for field, want := range warns {
-		warning := n.want(t, 200, nil, "GET", notes+"/docs?order_by="+field, "").header.Get(wire.HeaderWarning)
-		if (warning != "") != want {
-			t.Errorf("order_by=%s has the warning %q", field, warning)
-		}
-	}
-}
-
 func TestTheLimitOfACountNeedsAField(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", notes+"/docs/a", `{"content":"x"}`)

@@ -232,6 +232,7 @@ func countDocuments(c *call, v View) (*reply, error) {
 	for _, g := range count.Groups() {
 		out.Groups = append(out.Groups, wire.CountGroup{Value: []byte(g.Value), Documents: g.Documents})
 	}
+	c.warnOfCountedFields(v, coll, q, &out)
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 

@@ -1,10 +1,8 @@
 package httpapi
 
 import (
-	"slices"
-	"strings"
-
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -29,18 +27,30 @@ func (c *call) warnIfNoEmbedder(waited bool) {
 	}
 }
 
-// warnIfNotMetadata warns if order_by, which sorts by metadata, names a built-in field such as created_at, and no
-// listed document has that field in its metadata. This isn't an error, because metadata may have any field, and often
-// has a created_at.
-func (c *call) warnIfNotMetadata(q snippet.ListQuery, page *snippet.ListPage) {
-	order := q.Order.FieldOrder()
-	if order == nil || q.Cursor != "" || len(page.Documents) == 0 {
+// warnOfListedFields warns if a listing is filtered or sorted by a field that no document has.
+func (c *call) warnOfListedFields(v View, coll *snippet.Collection, q snippet.ListQuery, page *snippet.ListPage) {
+	if q.Cursor != "" {
 		return
 	}
-	top, _, _ := strings.Cut(order.Field, ".")
-	ofDocument := slices.Contains([]string{"id", "title", "metadata", "created_at", "updated_at", "expires_at"}, top)
-	if ofDocument && !order.HasValue(&page.Documents[0]) { // documents without a value are last
-		c.g.Writer.Header().Set(wire.HeaderWarning, "order_by names a field inside the metadata, and none of these "+
-			"documents has it there, so they are sorted by id. For id, created_at and updated_at, use order")
+	fields := query.SuspectFields(q.Filter, len(page.Documents) > 0)
+	order := q.Order.FieldOrder()
+	if order != nil && len(page.Documents) > 0 && !order.HasValue(&page.Documents[0]) { // those without one are last
+		fields = append(fields, order.Field)
+	}
+	c.warnOfFields(v, coll, q, fields)
+}
+
+// warnOfCountedFields warns if a count is filtered or grouped by a field that no document has.
+func (c *call) warnOfCountedFields(v View, coll *snippet.Collection, q snippet.ListQuery, count *wire.CountResult) {
+	fields := query.SuspectFields(q.Filter, count.Documents > 0)
+	if c.params.Has(wire.ParamGroupBy) && len(count.Groups) == 0 {
+		fields = append(fields, c.params.Get(wire.ParamGroupBy))
+	}
+	c.warnOfFields(v, coll, q, fields)
+}
+
+func (c *call) warnOfFields(v View, coll *snippet.Collection, q snippet.ListQuery, fields []string) {
+	if warning := query.UnknownFieldWarning(c.ctx(), v, coll, q, fields); warning != "" {
+		c.prependWarning(warning)
 	}
 }

@@ -3,6 +3,7 @@
 // by package apierr.
 //
 //   - view.go: the wait for a consistency level, and listings. document.go: documents by id. count.go: counts.
+//   - fields.go: filters that name a field which no document has.
 //   - input.go: NewSearch turns the body of a search into a snippet.Search.
 //   - search.go: Searcher.Search has the steps of a search in order. speakers.go makes the query's vector, and
 //     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.

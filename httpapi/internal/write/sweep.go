@@ -35,7 +35,9 @@ type sweepCursor struct {
 	cursor     string
 	secondPass bool // the sweep is in its second pass
 	pageLimit  int  // how many documents to read next
-	at         time.Time
+	// checked means that the filter has passed query.CheckBuiltInFields. The sweep may have removed those fields since.
+	checked bool
+	at      time.Time
 }
 
 type sweepID [sha256.Size]byte
@@ -128,6 +130,12 @@ func (o *Operation) findDocuments(
 		page, err := query.Documents(ctx, v, coll, q)
 		if err != nil {
 			return nil, err
+		}
+		if len(page.Documents) > 0 && !found.end.checked {
+			if err := query.CheckBuiltInFields(ctx, v, coll, q, o.Scope); err != nil {
+				return nil, err
+			}
+			found.end.checked = true
 		}
 		for i := range page.Documents {
 			if d := &page.Documents[i]; needs == nil || needs(d) {
