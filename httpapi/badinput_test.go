@@ -175,7 +175,7 @@ func wrongAnywhere(r *route) (out []wrongRequest) {
 	}
 	if r.writes() {
 		parameter("redirect", "redirect=maybe")
-		tags := []string{"42", `W/"abc"`, `"abc"`, `"0"`, `"1", "2"`}
+		tags := []string{"", "42", `W/"abc"`, `"abc"`, `"0"`, `"1", "2"`}
 		if !r.Conditional {
 			tags = []string{`"1"`}
 		}

@@ -35,18 +35,18 @@ type batchBody struct {
 	} `json:"operations"`
 }
 
-// operations returns the operations of the body. It refuses null for a condition, except in a put, where a null owner
-// is a record's.
+// operations returns the operations of the body. It refuses a condition without a value, except in a put, where a null
+// owner is a record's.
 func (b *batchBody) operations() ([]write.OperationBody, error) {
 	operations := make([]write.OperationBody, len(b.Operations))
 	for i := range b.Operations {
 		given := &b.Operations[i]
 		switch {
 		case given.Op == wire.OpPutDoc:
-		case given.Owner.IsNull:
+		case given.Owner.Present && given.Owner.Value == nil:
 			return nil, write.InOperation(i, apierr.Null("owner"))
-		case given.IfRevision.IsNull:
-			return nil, write.InOperation(i, apierr.Null("if_revision"))
+		case given.IfRevision.Present && given.IfRevision.Value == 0:
+			return nil, write.InOperation(i, apierr.Field("if_revision", "is null or 0: give a revision, or leave it out"))
 		}
 		operations[i] = given.OperationBody
 		operations[i].Owner = given.Owner.Value

@@ -252,7 +252,11 @@ func (x *exchange) checkConditions() error {
 		x.condition = &command.Condition{IfAbsent: true}
 	}
 	switch {
-	case !x.route.writes() || match == "" && noneMatch == "":
+	case !x.route.writes():
+		return nil
+	case match == "" && x.g.Request.Header["If-Match"] != nil:
+		return apierr.Param("If-Match", "is empty: give it a revision in quotes, or leave it out")
+	case match == "" && noneMatch == "":
 		return nil
 	case !x.route.Conditional && match != "":
 		return apierr.Param("If-Match", "can't be checked by this route")

@@ -75,6 +75,7 @@ func TestWritesRefuseNullForACondition(t *testing.T) {
 		{"POST", notesPath + "/forget", `{"ids":["a"],"owner":null}`},
 		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","owner":null`)},
 		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","if_revision":null`)},
+		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","if_revision":0`)},
 		{"POST", notesPath + "/batch", batch(`"op":"patch_doc","owner":null,"patch":` + patch)},
 		{"POST", "/v1/tokens", `{"role":"read","owner":null}`},
 		{"POST", "/v1/tokens", `{"role":"read","collections":null}`},

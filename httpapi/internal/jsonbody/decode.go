@@ -70,13 +70,11 @@ func Decode(ctx context.Context, body []byte, into any, limits ...Limit) error {
 type Optional[T any] struct {
 	Value   T
 	Present bool
-	IsNull  bool
 }
 
 // UnmarshalJSONFrom implements json.UnmarshalerFrom.
 func (o *Optional[T]) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	o.Present = true
-	o.IsNull = d.PeekKind() == 'n'
 	return json.UnmarshalDecode(d, &o.Value)
 }
 
