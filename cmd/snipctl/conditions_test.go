@@ -57,6 +57,17 @@ func TestNoConditionIsDroppedInSilence(t *testing.T) {
 	}
 }
 
+func TestADocumentCantNameAnotherOwnerThanTheFlag(t *testing.T) {
+	const document = `{"content":"text","owner":{"type":"u","id":"ben"}}`
+	for owner, isRefused := range map[string]bool{"u/ana": true, "u/ben": false} {
+		url, requests := server(t, http.StatusOK, map[string]any{})
+		got := snipctl(t, url, document, "doc", "put", "c", "d", "--owner", owner)
+		if strings.Contains(got.errOut, "leave out --owner") != isRefused || (len(*requests) == 0) != isRefused {
+			t.Errorf("--owner %s: %+v", owner, got)
+		}
+	}
+}
+
 func TestAnEmptyConditionInTheSettingsIsRefused(t *testing.T) {
 	url, requests := server(t, http.StatusOK, map[string]any{})
 	config := filepath.Join(t.TempDir(), "snipctl.yaml")
