@@ -94,6 +94,7 @@ def test_record_manager(db: snipdb.Client, name: str) -> None:
     assert one.list_keys(before=between) == ["a"]
     assert one.list_keys(after=between) == ["b", "c"]
     assert one.list_keys(group_ids=["y"], limit=1) == ["b"]
+    assert one.list_keys(group_ids=[]) == []  # the indexing API deletes what it lists
     one.delete_keys(["a", "b"])
     assert (one.list_keys(), other.list_keys()) == (["c"], ["a"])
     assert one.get_time() < one.get_time()

@@ -72,7 +72,7 @@ class SnipdbRecordManager(RecordManager):
     ) -> list[str]:
         times = {name: value for name, value in (("$lt", before), ("$gt", after)) if value}
         where: dict[str, Any] = self._where | ({"time": times} if times else {})
-        if group_ids:
+        if group_ids is not None:
             where["group"] = {"$in": list(group_ids)}
         found = self.collection.list(where, owner=self._owner, limit=limit, texts=False)
         return [doc.metadata["key"] for doc in found]
