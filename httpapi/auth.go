@@ -15,6 +15,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/cluster/localuser"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
@@ -67,7 +68,7 @@ func (x *exchange) authenticate() error {
 	token := x.bearerToken()
 	switch {
 	case !x.secured() && !tokenForm.MatchString(token):
-		if err := transport.CheckUser(x.g.Request); err != nil {
+		if err := localuser.Refusal(x.g.Request.Context()); err != nil {
 			return apierr.New(wire.CodeUnauthorized, "",
 				"without a token, %v. Other users need one from `snipctl token create`, or a node with --insecure", err)
 		}

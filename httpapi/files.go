@@ -113,8 +113,7 @@ func (c *call) prefersStrictHandling() bool {
 	return false
 }
 
-// fileOwner returns the owner of an upload, or nil. Its errors must not name force_owner as their field. Released
-// clients would conclude that the node is too old for that parameter, and repeat the upload without it.
+// fileOwner returns the owner of an upload, or nil.
 func (c *call) fileOwner(isForced bool) (*wire.Owner, error) {
 	owner, err := c.owner()
 	switch {

@@ -3,6 +3,7 @@
 package localuser
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -89,6 +90,19 @@ func (g *Guard) Check(conn net.Conn) error {
 	}
 	return fmt.Errorf("only root and the group %[1]s are served, and user %[2]d isn't in that group: "+
 		"run `sudo usermod -aG %[1]s USER`", service, uid)
+}
+
+type refusalKey struct{}
+
+// ConnContext checks a connection, and keeps the result for Refusal. It fits http.Server.ConnContext.
+func (g *Guard) ConnContext(ctx context.Context, conn net.Conn) context.Context {
+	return context.WithValue(ctx, refusalKey{}, g.Check(conn))
+}
+
+// Refusal returns the error of Check for a request's connection.
+func Refusal(ctx context.Context) error {
+	err, _ := ctx.Value(refusalKey{}).(error)
+	return err
 }
 
 func (g *Guard) userAt(remote, local *net.TCPAddr) (uid int, err error) {

@@ -55,7 +55,7 @@ const (
 type Options struct {
 	// TLS returns the configuration for a new connection; nil: the server speaks plain HTTP.
 	TLS func() *tls.Config
-	// Users checks the user of each connection, for CheckUser. It may be nil.
+	// Users checks the user of each connection, for localuser.Refusal. It may be nil.
 	Users *localuser.Guard
 	// MaxConnections bounds the open connections; more wait in the kernel's queue. The last ReservedConnections
 	// of them are kept for operators, and for owners whom other clients would lock out: see AdmitReserved.
@@ -193,9 +193,7 @@ func (s *Server) closeWhileStopping(handler http.Handler) http.Handler {
 // connContext dates a connection, checks its user, and marks it if it was opened when only reserved ones were left.
 func (s *Server) connContext(ctx context.Context, conn net.Conn) context.Context {
 	ctx = context.WithValue(withCoalescing(ctx, conn), openedKey{}, time.Now())
-	if err := s.opts.Users.Check(conn); err != nil {
-		ctx = context.WithValue(ctx, otherUserKey{}, err)
-	}
+	ctx = s.opts.Users.ConnContext(ctx, conn)
 	if s.conns.Load() >= int64(s.opts.MaxConnections-s.opts.ReservedConnections) {
 		return context.WithValue(ctx, reservedKey{}, true)
 	}
@@ -251,14 +249,6 @@ func (s *streak) add(conn net.Conn) int {
 
 // Connections returns how many connections are open.
 func (s *Server) Connections() int64 { return s.conns.Load() }
-
-type otherUserKey struct{}
-
-// CheckUser returns the error with which Options.Users has refused the user of a request's connection, or nil.
-func CheckUser(r *http.Request) error {
-	err, _ := r.Context().Value(otherUserKey{}).(error)
-	return err
-}
 
 type reservedKey struct{}
 

@@ -82,9 +82,7 @@ func ServeHTTP(ctx context.Context, cl *client.Client, o Options, listener net.L
 	mux := http.NewServeMux()
 	mux.Handle("/mcp", m.guard(cl, tools))
 	h := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 2 * time.Minute}
-	h.ConnContext = func(ctx context.Context, conn net.Conn) context.Context {
-		return context.WithValue(ctx, otherUserKey{}, o.Users.Check(conn))
-	}
+	h.ConnContext = o.Users.ConnContext
 	stopped := make(chan struct{})
 	cancelShutdown := context.AfterFunc(ctx, func() {
 		defer close(stopped)
@@ -107,9 +105,6 @@ func bearerToken(h http.Header) string {
 	}
 	return strings.TrimSpace(token)
 }
-
-// otherUserKey is the context key of the error with which Options.Users has refused a connection's user.
-type otherUserKey struct{}
 
 // guard refuses requests from web pages, which could reach this server through a local user's browser, and requests
 // that authenticate refuses. The SDK's handler checks the Host header on loopback, against DNS rebinding.
@@ -140,7 +135,7 @@ func (m *memories) authenticate(cl *client.Client, r *http.Request) error {
 		return err
 	}
 	// That another user has sent a token proves nothing, because nodes without tokens ignore most keys.
-	if otherUser, _ := r.Context().Value(otherUserKey{}).(error); otherUser != nil && refusalOf("") == nil {
+	if otherUser := localuser.Refusal(r.Context()); otherUser != nil && refusalOf("") == nil {
 		return fmt.Errorf("unless the nodes ask for a token, %w. Other users need one from `snipctl token create`",
 			otherUser)
 	}
