@@ -37,7 +37,7 @@ func (c *Client) appendOrCreate(
 	ctx context.Context, coll, id string, in wire.SnippetsInput, opts []WriteOption,
 ) (doc *wire.Document, meta Meta, err error) {
 	cfg := writeConfig(opts)
-	if cfg.key != "" || cfg.ifMatch > 0 || cfg.ifPresent || cfg.ifAbsent {
+	if cfg.key != "" || cfg.ifMatch != nil || cfg.ifPresent || cfg.ifAbsent {
 		return nil, Meta{}, errors.New(
 			"client: an append with CreateIfMissing may make several writes, so it takes no idempotency key or condition")
 	}

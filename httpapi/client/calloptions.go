@@ -86,7 +86,7 @@ type callConfig struct {
 	endpoint       string
 	key            string
 	noKey          bool
-	ifMatch        uint64
+	ifMatch        *uint64
 	ifPresent      bool
 	ifAbsent       bool
 	force          bool
@@ -146,7 +146,7 @@ func OnEndpoint(endpoint string) CallOption {
 
 // IfMatch makes a write fail unless the document has this revision.
 func IfMatch(revision uint64) WriteOption {
-	return writeOption(func(cfg *callConfig) { cfg.ifMatch = revision })
+	return writeOption(func(cfg *callConfig) { cfg.ifMatch = &revision })
 }
 
 // IfPresent makes a write fail unless its object exists.
@@ -226,7 +226,12 @@ func (cfg *callConfig) conditions(h http.Header) error {
 			h.Set(name, value)
 		}
 	}
-	set(cfg.ifMatch > 0, "If-Match", `"`+strconv.FormatUint(cfg.ifMatch, 10)+`"`)
+	if cfg.ifMatch != nil {
+		if *cfg.ifMatch == 0 { // probably from a document that wasn't read
+			return errors.New("client: revisions begin at 1: leave out IfMatch(0), or pass IfAbsent")
+		}
+		set(true, "If-Match", `"`+strconv.FormatUint(*cfg.ifMatch, 10)+`"`)
+	}
 	set(cfg.ifPresent, "If-Match", "*")
 	set(cfg.ifAbsent, "If-None-Match", "*")
 	if n > 1 {

@@ -88,6 +88,14 @@ func TestANilOwnerIsRefused(t *testing.T) {
 	}
 }
 
+func TestTheRevisionZeroIsRefused(t *testing.T) {
+	c := newFakeCluster(t, 1)
+	_, err := c.client(nil).DeleteDocument(t.Context(), "c", "d", IfMatch(0))
+	if sent := c.requests(); err == nil || len(sent) > 0 {
+		t.Errorf("error %v after %+v", err, sent)
+	}
+}
+
 func TestADocumentInABatchCantOverruleOwnedBy(t *testing.T) {
 	c := newFakeCluster(t, 1)
 	put := wire.Operation{Op: wire.OpPutDoc, ID: "d", Doc: &wire.DocumentInput{Owner: &wire.Owner{Type: "u", ID: "ana"}}}
