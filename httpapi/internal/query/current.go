@@ -118,7 +118,7 @@ func (s *Searcher) findPastFormer(ctx context.Context, p prepared, q snippet.Sea
 	first := found.Hits
 	for _, hit := range rest.Found.Hits {
 		isSame := func(h snippet.Hit) bool {
-			return h.Document.ID == hit.Document.ID && (h.Index == hit.Index || q.OneADocument)
+			return h.Document.Key() == hit.Document.Key() && (h.Index == hit.Index || q.OneADocument)
 		}
 		if slices.ContainsFunc(first, isSame) {
 			continue
