@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
@@ -25,7 +26,7 @@ const (
 	// maxEditedPages bounds the pages that one request reads. The next request continues there.
 	maxEditedPages = 100
 	// maxEditedFeeds and maxEditedHashes, which is per feed, bound the cache to about 25 MiB. A feed with more edited
-	// versions is never complete, which makes its owner's reads slower, but no less right.
+	// versions is never complete. Its owner's searches are then slower, and find those only among the best 1,000 hits.
 	maxEditedFeeds  = 4_096
 	maxEditedHashes = 64
 )
@@ -75,6 +76,10 @@ func (e *editedVersions) put(key editedKey, f editedFeed) {
 }
 
 func (s *factStore) Edited(ctx context.Context, owners []wire.Owner) (hashes []string, complete bool, _ error) {
+	needsNoLeader := s.want.Level != contract.Linearizable && s.want.MinIndex == 0
+	if needsNoLeader && s.c.s.sharded() { // the feed of several shards is linearizable at every level
+		return nil, false, nil
+	}
 	var keys []editedKey
 	for _, owner := range owners {
 		keys = append(keys, editedKey{s.c.collection, snippet.Owner{Type: owner.Type, ID: owner.ID}})
@@ -86,7 +91,7 @@ func (s *factStore) Edited(ctx context.Context, owners []wire.Owner) (hashes []s
 	for _, key := range keys {
 		f := s.c.s.edited.get(key)
 		for more := true; more; pages++ {
-			if pages == maxEditedPages || f.overflow {
+			if pages == maxEditedPages {
 				return nil, false, nil
 			}
 			var err error

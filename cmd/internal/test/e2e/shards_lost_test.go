@@ -153,6 +153,11 @@ func TestOtherOwnersAreReadWhileAShardHasNoMajority(t *testing.T) {
 	for i := range owners {
 		healthy.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "word"), nil)
 	}
+	for i := range 40 { // so many former versions make a search look for edited ones
+		former := ownedBy(owners, "word word")
+		former["metadata"] = map[string]string{"_snipdb_replaced_by": "gone"}
+		healthy.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/former%d", docs, i), former, nil)
+	}
 	remaining.Must(http.StatusOK, http.MethodGet, docs, nil, nil) // it has all writes
 	b[1].Kill()
 
@@ -175,6 +180,7 @@ func TestOtherOwnersAreReadWhileAShardHasNoMajority(t *testing.T) {
 		if response := search(n, "?consistency=local", all); response.Status != http.StatusOK {
 			t.Errorf("a local search at %s: %s", n.ID, response.Body)
 		}
+		n.Must(http.StatusOK, http.MethodPost, "/v1/collections/e2e/recall?consistency=local", struct{}{}, nil)
 	}
 	served := 0
 	for i := range owners {
