@@ -201,3 +201,17 @@ func TestMoreEditedVersionsThanTheCacheHoldsAreAllCurrent(t *testing.T) {
 		t.Errorf("recall returns %d facts, want %d", len(out.Facts), edited+1)
 	}
 }
+
+// Without the cache, the last resort of a recall is a filter that must let a returned fact pass.
+func TestAReturnedFactIsFoundWhileTheEditedVersionsAreUnknown(t *testing.T) {
+	n := startNode(t, nil)
+	n.remember(t, `{"id":"home","text":"Ana lives in a small house in Lyon."}`)
+	n.remember(t, `{"id":"trip","text":"Away.","days":1,"replaces":["home"]}`)
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/trip", "")
+	n.putChain(t, maxEditedHashes+2)
+	for i := range maxEditedHashes + 1 {
+		n.want(t, 200, nil, "PATCH", fmt.Sprint("/v1/collections/c/docs/v", i, "/snippets/0"), `{"content":"edited"}`)
+	}
+	n.putLinked(t, 0, 1000, "Ana", func(int) string { return "gone" })
+	n.wantFacts(t, `{"text":"Ana"}`, "Ana has ticket 65|Ana lives in a small house in Lyon.")
+}
