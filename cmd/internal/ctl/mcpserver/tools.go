@@ -129,8 +129,6 @@ func (m *memories) server(o Options) *mcp.Server {
 			`Forgetting a temporary memory brings back those in its "will_return"; to delete them too, add their ids. ` +
 			`Otherwise it doesn't undo a replace, but deletes both memories; ` +
 			`to undo one, first remember the replaced text again. ` +
-			`Forgetting a temporary memory also deletes the one that would return; to end it early, ` +
-			`remember the earlier text again, with the temporary memory's id in replaces. ` +
 			`The response's "also_deleted" has what the forgotten memories had replaced: ` +
 			`remember any of those again that is still true and wanted.`,
 		Annotations: &mcp.ToolAnnotations{
