@@ -30,8 +30,7 @@ func applyBatch(c *call) (*reply, error) {
 type batchBody struct {
 	Operations []struct {
 		write.OperationBody
-		Owner      jsonbody.Optional[*wire.Owner] `json:"owner"`
-		IfRevision jsonbody.Optional[uint64]      `json:"if_revision"`
+		IfRevision jsonbody.Optional[uint64] `json:"if_revision"`
 	} `json:"operations"`
 }
 
@@ -41,15 +40,14 @@ func (b *batchBody) operations() ([]write.OperationBody, error) {
 	operations := make([]write.OperationBody, len(b.Operations))
 	for i := range b.Operations {
 		given := &b.Operations[i]
-		switch {
+		switch _, nullOwner := limitingOwner(given.Owner); {
 		case given.Op == wire.OpPutDoc:
-		case given.Owner.Present && given.Owner.Value == nil:
-			return nil, write.InOperation(i, apierr.Null("owner"))
+		case nullOwner != nil:
+			return nil, write.InOperation(i, nullOwner)
 		case given.IfRevision.Present && given.IfRevision.Value == 0:
 			return nil, write.InOperation(i, apierr.Field("if_revision", "is null or 0: give a revision, or leave it out"))
 		}
 		operations[i] = given.OperationBody
-		operations[i].Owner = given.Owner.Value
 		operations[i].IfRevision = given.IfRevision.Value
 	}
 	return operations, nil

@@ -69,6 +69,7 @@ func TestANilOwnerIsRefused(t *testing.T) {
 	for _, err := range cl.Changes(ctx, "c", FeedOptions{Owner: nobody}) {
 		calls["Changes"] = err
 	}
+	calls["Batch"] = errorOf(cl.Batch(ctx, "c", []wire.Operation{{Op: wire.OpDeleteDoc, ID: "d", Owner: nobody}}))
 	deletion := []wire.Operation{{Op: wire.OpDeleteDoc, ID: "d"}}
 	for name, by := range map[string]CallOption{"nil": OwnedBy(nil), "a nil pointer": OwnedBy(nobody)} {
 		_, calls["DeleteDocument by "+name] = cl.DeleteDocument(ctx, "c", "d", by)
@@ -96,12 +97,18 @@ func TestTheRevisionZeroIsRefused(t *testing.T) {
 	}
 }
 
-func TestADocumentInABatchCantOverruleOwnedBy(t *testing.T) {
+func TestABatchCantOverruleOwnedBy(t *testing.T) {
 	c := newFakeCluster(t, 1)
-	put := wire.Operation{Op: wire.OpPutDoc, ID: "d", Doc: &wire.DocumentInput{Owner: &wire.Owner{Type: "u", ID: "ana"}}}
-	err := errorOf(c.client(nil).Batch(t.Context(), "c", []wire.Operation{put}, OwnedBy(&wire.Owner{Type: "u", ID: "ben"})))
-	if sent := c.requests(); err == nil || len(sent) > 0 {
-		t.Errorf("error %v after %+v", err, sent)
+	ana, ben := &wire.Owner{Type: "user", ID: "ana"}, &wire.Owner{Type: "user", ID: "ben"}
+	for _, op := range []wire.Operation{
+		{Op: wire.OpPutDoc, ID: "d", Doc: &wire.DocumentInput{Owner: ana}},
+		{Op: wire.OpDeleteDoc, ID: "d", Owner: ana},
+		{Op: wire.OpDeleteOwner, Owner: ana},
+	} {
+		err := errorOf(c.client(nil).Batch(t.Context(), "c", []wire.Operation{op}, OwnedBy(ben)))
+		if sent := c.requests(); err == nil || len(sent) > 0 {
+			t.Errorf("%s: error %v after %+v", op.Op, err, sent)
+		}
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // OwnedBy limits a call to the documents of an owner, which is a *wire.Owner. A call by id then addresses that owner's
-// document, as do the operations of a Batch that name no owner. A document or a file that names another owner is
-// refused, and so is a call with a nil owner.
+// document, as do the operations of a Batch. A document, an operation or a file that names another owner is refused,
+// and so is a call with a nil owner.
 //
 // In a collection with ids per owner, a call by id without this option addresses the ownerless document, unless the
 // token is for one owner. In other collections it addresses the document with that id, whoever owns it.
@@ -104,23 +104,21 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 	return body, err
 }
 
-// ownedOperations returns the operations of a batch with the owner of OwnedBy. An operation's own Owner is the caller's
-// choice and stays, whereas the owner of its document is data, which must agree.
+// ownedOperations returns the operations of a batch with the owner of OwnedBy, which must agree with the owners that
+// they name.
 func (cfg *callConfig) ownedOperations(operations []wire.Operation) (_ []wire.Operation, err error) {
-	if _, err := cfg.ownerOr(nil); err != nil || cfg.owner == nil {
-		return operations, err
-	}
 	operations = slices.Clone(operations)
 	for i := range operations {
-		switch op := &operations[i]; {
-		case op.Owner != nil:
-		case op.Doc != nil:
-			op.Owner, err = cfg.ownerOr(op.Doc.Owner)
-			if err != nil {
-				return nil, err
-			}
-		case op.ID != "": // an operation without an id is about the collection
-			op.Owner = cfg.owner
+		op := &operations[i]
+		if owner, _ := op.Owner.(*wire.Owner); op.Doc != nil && owner == nil {
+			op.Owner = op.Doc.Owner.OrAny() // a put may have a nil owner, like any record
+		}
+		if op.ID == "" && op.Owner == nil { // the operation is about the collection
+			continue
+		}
+		op.Owner, err = cfg.conditionOr(op.Owner)
+		if err != nil {
+			return nil, err
 		}
 	}
 	return operations, nil

@@ -42,10 +42,10 @@ func TestOwnersAndNoCreateInRequests(t *testing.T) {
 	cl.ListUsage(ctx, "c", UsageQuery{Owner: owner, Limit: 1, Cursor: "x"})
 	sent("GET usage?" + level + "&cursor=x&limit=1&" + query)
 
-	ops := []wire.Operation{{Op: "a", ID: "d"}, {Op: "b", ID: "d", Owner: other}, {Op: "c"}}
+	ops := []wire.Operation{{Op: "a", ID: "d"}, {Op: "b", ID: "d", Owner: owner}, {Op: "c"}}
 	cl.Batch(ctx, "c", ops, by)
 	sent(`POST batch? {"operations":[{"op":"a","id":"d",` + body +
-		`},{"op":"b","id":"d","owner":{"type":"t","id":"p"}},{"op":"c"}]}`)
+		`},{"op":"b","id":"d",` + body + `},{"op":"c"}]}`)
 	if ops[0].Owner != nil {
 		t.Error("Batch changed its argument")
 	}

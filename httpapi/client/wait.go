@@ -140,9 +140,9 @@ func (w *vectorWait) addWritten(in, out any) bool {
 		for _, op := range batch.Operations {
 			switch {
 			case op.Doc != nil:
-				w.add(cmp.Or(op.Owner, op.Doc.Owner), cmp.Or(op.ID, op.Doc.ID))
+				w.add(ownerIn(op.Owner), cmp.Or(op.ID, op.Doc.ID))
 			case op.Snippet != nil, op.Snippets != nil, op.SnipPatch != nil, op.Patch != nil && op.Patch.Title != nil:
-				w.add(op.Owner, op.ID)
+				w.add(ownerIn(op.Owner), op.ID)
 			}
 		}
 	case *wire.FileResult:

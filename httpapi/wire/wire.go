@@ -434,7 +434,7 @@ type Operation struct {
 	// Owner is the owner of the document with the id. In a collection with ids per owner, an operation without one
 	// addresses the ownerless document. For delete_owner, which takes no condition, it is the owner to delete.
 	// Only put_doc takes null, for the owner and for if_revision.
-	Owner *Owner `json:"owner,omitempty"`
+	Owner OwnerCondition `json:"owner,omitempty"`
 	// Collection is for put_collection. Absent: all settings stay, or get their defaults on
 	// creation.
 	Collection *CollectionInput `json:"collection,omitempty"`

@@ -53,6 +53,12 @@ type OperationBody struct {
 	Embeddings []EmbeddingBody `json:"embeddings,omitempty"`
 }
 
+// owner returns the owner that the operation names, or nil.
+func (o *OperationBody) owner() *wire.Owner {
+	owner, _ := o.Owner.(*wire.Owner)
+	return owner
+}
+
 // InOperation names the operation of a batch in an error.
 func InOperation(number int, err error) error {
 	e := *apierr.Translate(err)
@@ -93,7 +99,7 @@ func (o *OperationBody) optionalFields() []optionalField {
 		{"index", o.Index != nil},
 		{"missing_ok", o.MissingOK},
 		{"model", o.Model != ""},
-		{"owner", o.Owner != nil && operationKinds[o.Op].whole}, // every operation with an id may have one
+		{"owner", o.owner() != nil && operationKinds[o.Op].whole}, // every operation with an id may have one
 		{"patch", o.Patch != nil},
 		{"snippet", o.Snippet != nil},
 		{"snippet_patch", o.SnipPatch != nil},
@@ -128,10 +134,10 @@ func (b *Builder) mutation(o *OperationBody) (*command.Mutation, error) {
 // ownerCondition checks the owner that an operation names for its document. It returns the owner if the mutation needs
 // it as a condition, which it doesn't if the owner is in the document of a put or in the command's scope.
 func (b *Builder) ownerCondition(o *OperationBody) (*command.Owner, error) {
-	if o.Owner == nil || operationKinds[o.Op].whole {
+	if o.owner() == nil || operationKinds[o.Op].whole {
 		return nil, nil
 	}
-	owner, err := b.Owner(o.Owner)
+	owner, err := b.Owner(o.owner())
 	if err != nil {
 		return nil, err
 	}
@@ -191,8 +197,8 @@ func (b *Builder) buildOperation(o *OperationBody) (*command.Mutation, error) {
 		if o.Doc.ID != "" && o.Doc.ID != o.ID {
 			return nil, b.wrong("id", "is %q, and the operation's id is %q; leave it out", o.Doc.ID, o.ID)
 		}
-		if o.Owner != nil {
-			if err := b.SetOwner(o.Doc, o.Owner); err != nil {
+		if o.owner() != nil {
+			if err := b.SetOwner(o.Doc, o.owner()); err != nil {
 				return nil, err
 			}
 		}
@@ -217,7 +223,7 @@ func (b *Builder) buildOperation(o *OperationBody) (*command.Mutation, error) {
 	case wire.OpPutEmbeddings:
 		return b.PutEmbeddings(o.ID, o.Model, o.Embeddings)
 	case wire.OpDeleteOwner:
-		return b.DeleteOwner(o.Owner)
+		return b.DeleteOwner(o.owner())
 	case wire.OpDeleteCollection:
 		return b.DeleteCollection(), nil
 	}

@@ -165,9 +165,10 @@ func (a *appender) writeNext(ctx context.Context, stored *wire.Document) (revisi
 		revision = created.Revision
 	} else {
 		var batch *wire.BatchResult
+		owner := stored.Owner.OrAny()
 		batch, meta, err = a.run.cl.Batch(ctx, a.run.name, []wire.Operation{
-			{Op: wire.OpAppend, ID: next.ID, Owner: stored.Owner, IfRevision: stored.Revision, Snippets: next.Snippets},
-			{Op: wire.OpPatchDoc, ID: next.ID, Owner: stored.Owner, Patch: a.patchAfter(to)},
+			{Op: wire.OpAppend, ID: next.ID, Owner: owner, IfRevision: stored.Revision, Snippets: next.Snippets},
+			{Op: wire.OpPatchDoc, ID: next.ID, Owner: owner, Patch: a.patchAfter(to)},
 		})
 		if err != nil {
 			return 0, err

@@ -170,5 +170,5 @@ func (c collection) settings(ctx context.Context, dryRun bool) (settings *wire.C
 
 // operationOn returns an operation of a batch on the document with a key.
 func operationOn(key, op string) wire.Operation {
-	return wire.Operation{Op: op, ID: snippet.DocumentID(key), Owner: remote.KeyOwner(key)}
+	return wire.Operation{Op: op, ID: snippet.DocumentID(key), Owner: remote.KeyOwner(key).OrAny()}
 }

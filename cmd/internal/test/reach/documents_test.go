@@ -126,7 +126,11 @@ func (c *collection) restore(t *testing.T, names []string) {
 		if slices.Contains(strings.Fields(all), name) {
 			puts = append(puts, wire.Operation{Op: wire.OpPutDoc, ID: name, Doc: original(name)})
 		} else if doc, exists := c.seen[name]; exists {
-			deletions = append(deletions, wire.Operation{Op: wire.OpDeleteDoc, ID: doc.ID, Owner: doc.Owner})
+			deletion := wire.Operation{Op: wire.OpDeleteDoc, ID: doc.ID}
+			if doc.Owner != nil { // a node refuses null
+				deletion.Owner = doc.Owner
+			}
+			deletions = append(deletions, deletion)
 		}
 	}
 	c.send(t, http.MethodPost, "/batch", wire.BatchInput{Operations: append(deletions, puts...)})

@@ -152,7 +152,7 @@ func (t *tenantWriter) newWrite() *tenantWrite {
 // operations returns the write as the operations of a batch.
 func (w *tenantWrite) operations() (operations []wire.Operation) {
 	for _, c := range w.changes {
-		o := wire.Operation{Op: c.op, ID: c.key.id, Owner: c.key.ownerOrNil()}
+		o := wire.Operation{Op: c.op, ID: c.key.id, Owner: c.key.ownerOrNil().OrAny()}
 		switch c.op {
 		case wire.OpPutDoc:
 			in := documentOf(c.token)
@@ -187,7 +187,7 @@ func (t *tenantWriter) send(ctx context.Context, w *tenantWrite) (created []bool
 	}
 	o := operations[0]
 	if o.Op != wire.OpDeleteOwner {
-		opts = append(opts, client.OwnedBy(o.Owner.OrAny()))
+		opts = append(opts, client.OwnedBy(o.Owner))
 	}
 	var meta client.Meta
 	switch o.Op {
@@ -198,7 +198,7 @@ func (t *tenantWriter) send(ctx context.Context, w *tenantWrite) (created []bool
 	case wire.OpDeleteDoc:
 		meta, err = t.client.DeleteDocument(ctx, collTenants, o.ID, opts...)
 	case wire.OpDeleteOwner:
-		_, meta, err = t.client.DeleteOwner(ctx, collTenants, *o.Owner, opts...)
+		_, meta, err = t.client.DeleteOwner(ctx, collTenants, *o.Owner.(*wire.Owner), opts...)
 	}
 	return []bool{meta.Status == http.StatusCreated}, err
 }
