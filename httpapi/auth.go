@@ -79,7 +79,8 @@ func (x *exchange) authenticate() error {
 		return nil
 	case token == "":
 		return apierr.New(wire.CodeUnauthorized, "",
-			"this node needs a token: send Authorization: Bearer TOKEN")
+			"this node needs a token: send Authorization: Bearer TOKEN. "+
+				"If no administrator has one, restart a node with --root-token-file")
 	}
 	who, err := x.s.identify(token)
 	if err == nil {

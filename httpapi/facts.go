@@ -47,7 +47,11 @@ func rememberFact(c *call) (_ *reply, err error) {
 	if err := c.account.Charge(c.ctx(), "metadata", decodedBytes(in.Metadata)); err != nil {
 		return nil, err
 	}
-	in.Owner, err = c.ownerOfFacts(in.Owner)
+	owner, err := limitingOwner(in.Owner)
+	if err != nil && len(in.Replaces) > 0 { // otherwise null is the owner of a record, and limits nothing
+		return nil, err
+	}
+	in.Owner, err = c.ownerOfFacts(owner)
 	if err != nil {
 		return nil, err
 	}

@@ -72,6 +72,7 @@ func TestWritesRefuseNullForACondition(t *testing.T) {
 		{"PATCH", notesPath + "/docs?filter=null&" + since, patch},
 		{"PATCH", notesPath + "/docs?filter=&" + since, patch},
 		{"POST", notesPath + "/patch?" + since, `{"filter":null,"metadata":{"x":1}}`},
+		{"POST", notesPath + "/remember", `{"text":"y","replaces":["a"],"owner":null}`},
 		{"POST", notesPath + "/forget", `{"ids":["a"],"owner":null}`},
 		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","owner":null`)},
 		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","if_revision":null`)},

@@ -60,6 +60,7 @@ func TestANilOwnerIsRefused(t *testing.T) {
 		"Filter in an export":  exportErr,
 		"Recall":               errorOf(cl.Recall(ctx, "c", wire.RecallInput{Owner: nobody})),
 		"Forget":               errorOf(cl.Forget(ctx, "c", wire.ForgetInput{Owner: nobody, IDs: []string{"d"}})),
+		"Remember":             errorOf(cl.Remember(ctx, "c", wire.RememberInput{Owner: nobody, Replaces: []string{"d"}})),
 		"ListChanges":          errorOf(cl.ListChanges(ctx, "c", ChangesQuery{Owner: nobody})),
 		"ListUsage":            errorOf(cl.ListUsage(ctx, "c", UsageQuery{Owner: nobody})),
 		"ImportFile":           errorOf(cl.ImportFile(ctx, "c", File{Name: "a.md", Owner: nobody})),

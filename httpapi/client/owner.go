@@ -86,7 +86,7 @@ func (cfg *callConfig) moveOwnerToBody(body any) (_ any, err error) {
 		in.Owner, err = cfg.ownerOr(in.Owner)
 		body = in
 	case wire.RememberInput:
-		in.Owner, err = cfg.ownerOr(in.Owner)
+		in.Owner, err = cfg.conditionOr(in.Owner)
 		body = in
 	case wire.ForgetInput:
 		in.Owner, err = cfg.conditionOr(in.Owner)

@@ -15,8 +15,8 @@ type RememberInput struct {
 	// are then current again.
 	Replaces []string `json:"replaces,omitempty"`
 	// Owner is the owner of the new fact and of the replaced facts. With a token for one owner, it defaults to that
-	// owner.
-	Owner *Owner `json:"owner,omitempty"`
+	// owner. A node refuses null together with replaces.
+	Owner OwnerCondition `json:"owner,omitempty"`
 	Title string `json:"title,omitempty"`
 	// Tags are added to the metadata field tags.
 	Tags     []string        `json:"tags,omitempty"`

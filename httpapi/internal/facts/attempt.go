@@ -11,8 +11,9 @@ import (
 
 // rememberCall is a call of Remember.
 type rememberCall struct {
-	// If in.Owner is nil, the token or the named memories may imply an owner.
+	// If the call names no owner, the token or the named memories may imply an owner.
 	in     wire.RememberInput
+	owner  *wire.Owner // in.Owner
 	hashes textHashes
 	// fields is the metadata that the call gives, with its tags.
 	fields fields
@@ -48,7 +49,7 @@ type version struct {
 // attempt reads what the call depends on, and writes the memory together with the links to it. It returns ErrConflict
 // if something has changed in between.
 func (r *rememberCall) attempt(ctx context.Context) (*wire.RememberResult, error) {
-	v := &version{id: r.in.ID, owner: r.in.Owner, title: r.in.Title, fields: r.fields}
+	v := &version{id: r.in.ID, owner: r.owner, title: r.in.Title, fields: r.fields}
 	out, err := r.write(ctx, v)
 	if _, refused := errors.AsType[*Error](err); refused && !errors.Is(err, ErrConflict) {
 		return r.replayOr(ctx, v, err)
@@ -124,7 +125,7 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []document, err error) {
 	var named, skipped []document
 	if ids := namedIDs(&r.in); len(ids) > 0 {
-		named, skipped, err = r.m.changeable(ctx, Query{Owner: r.in.Owner, IDs: ids})
+		named, skipped, err = r.m.changeable(ctx, Query{Owner: r.owner, IDs: ids})
 		if err != nil {
 			return nil, err
 		}

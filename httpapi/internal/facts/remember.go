@@ -29,6 +29,7 @@ const (
 // the result.
 func Remember(ctx context.Context, s Store, in wire.RememberInput) (*wire.RememberResult, error) {
 	r := &rememberCall{in: in, collisions: map[string]bool{}}
+	r.owner, _ = in.Owner.(*wire.Owner)
 	if err := r.validate(); err != nil {
 		return nil, err
 	}

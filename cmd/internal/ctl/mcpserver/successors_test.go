@@ -129,10 +129,14 @@ func factsRetries(m memoryTest, ids string) {
 			key = fmt.Sprint(m.collection, key, i)
 			m.request(status, http.MethodPost, m.path(route), in, out, wire.HeaderIdempotencyKey, key)
 		}
+		var named wire.OwnerCondition // a node refuses null
+		if owner != nil {
+			named = owner
+		}
 		remember := func(text, id string, replaces ...string) string {
 			m.t.Helper()
 			var out wire.RememberResult
-			in := wire.RememberInput{Text: fmt.Sprint(text, i), ID: id, IfAbsent: true, Replaces: replaces, Owner: owner}
+			in := wire.RememberInput{Text: fmt.Sprint(text, i), ID: id, IfAbsent: true, Replaces: replaces, Owner: named}
 			post(http.StatusOK, "/remember", text, in, &out)
 			return out.ID
 		}
@@ -146,7 +150,7 @@ func factsRetries(m memoryTest, ids string) {
 			m.t.Errorf("the retries have stored %q, want %q", again, versions)
 		}
 		for range 2 {
-			late := wire.RememberInput{Text: "late", Replaces: versions[:1], Owner: owner}
+			late := wire.RememberInput{Text: "late", Replaces: versions[:1], Owner: named}
 			post(http.StatusPreconditionFailed, "/remember", "late", late, nil)
 		}
 
@@ -154,10 +158,7 @@ func factsRetries(m memoryTest, ids string) {
 		if i%3 == 0 {
 			want.NotFound = []string{fmt.Sprint("unknown", i)}
 		}
-		in := wire.ForgetInput{IDs: slices.Concat(want.NotFound, want.Forgotten)}
-		if owner != nil {
-			in.Owner = owner
-		}
+		in := wire.ForgetInput{IDs: slices.Concat(want.NotFound, want.Forgotten), Owner: named}
 		for attempt := range 3 {
 			if attempt == 2 {
 				chain()
