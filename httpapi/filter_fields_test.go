@@ -28,14 +28,16 @@ func TestAChangeByABuiltInFieldIsRefused(t *testing.T) {
 	}
 	change(400, `{"$or":[{"id":"theirs"},{"$not":{"title":"mine"}}]}`, root)
 	change(400, `{"id":{"$nin":["mine"]}}`, a1) // the token can't see the document that has the field
+	ofA1 := notes + "/docs?owner_type=agent&owner_id=a1&filter=" + url.QueryEscape(`{"id":{"$ne":"mine"}}`)
+	n.want(t, 400, nil, "DELETE", ofA1, "", root...) // that another owner has the field doesn't count
 	if !bytes.Equal(before, n.dump()) {
 		t.Fatal("a refused request has changed something")
 	}
 
 	change(200, `{"title":"matches nothing"}`, root)
 	for _, c := range []struct{ query, filter string }{
-		{"&owner_type=agent&owner_id=a1", `{"id":{"$ne":"x"}}`}, // the caller can see that another owner has the field
 		{"", `{"id":"theirs"}`},
+		{"&owner_type=agent&owner_id=a1", `{"pinned":{"$ne":true}}`},
 		{"", `{"pinned":{"$ne":true}}`},
 	} {
 		var result wire.DeleteDocumentsResult

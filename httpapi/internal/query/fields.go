@@ -53,21 +53,15 @@ func SuspectFields(filter *snippet.Filter, matched bool) (fields []string) {
 }
 
 // CheckBuiltInFields refuses a change by a query that has matched documents, if its filter names a built-in field that
-// no document in the scope has as metadata. The scope is that of the caller's token, or zero.
-func CheckBuiltInFields(
-	ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery, scope snippet.Owner,
-) error {
+// no document of the query's owners has as metadata. Other owners don't count, or any of them could turn the check off.
+func CheckBuiltInFields(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) error {
 	for _, field := range SuspectFields(q.Filter, true) {
 		exists, err := existsFilter(field)
 		if err != nil {
 			return err
 		}
-		// The query's owners come first, because they need no other shard.
 		among := snippet.ListQuery{Owner: q.Owner, Owners: q.Owners, Filter: exists, NowMs: q.NowMs}
 		found, err := matchesAny(ctx, v, coll, among)
-		if narrower := q.Owner != scope || len(q.Owners) > 0; narrower && !found && err == nil {
-			found, err = matchesAny(ctx, v, coll, snippet.ListQuery{Owner: scope, Filter: exists, NowMs: q.NowMs})
-		}
 		if err != nil {
 			return err
 		}

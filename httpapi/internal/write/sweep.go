@@ -132,7 +132,7 @@ func (o *Operation) findDocuments(
 			return nil, err
 		}
 		if len(page.Documents) > 0 && !found.end.checked {
-			if err := query.CheckBuiltInFields(ctx, v, coll, q, o.Scope); err != nil {
+			if err := query.CheckBuiltInFields(ctx, v, coll, q); err != nil {
 				return nil, err
 			}
 			found.end.checked = true
