@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -24,9 +25,12 @@ const (
 	forgetPath   = "/v1/collections/c/forget"
 	// longHistory is a number of versions that takes three batches.
 	longHistory = 2*snippet.MaxBatch + 50
-	// replaceHead overwrites the current version of putHistory, which gives the history a lifetime.
+	// replaceHead overwrites the current version of putHistory, which shortens the history's lifetime.
 	replaceHead = `{"id":"v0","text":"at home","days":30}`
 )
+
+// farOff is when the versions of putHistory expire. Permanent ones would be suspended, and keep their lifetimes.
+var farOff = wire.Time{Time: time.Date(2999, 1, 1, 0, 0, 0, 0, time.UTC)}
 
 // putHistory stores the fact v0 with its former versions v1, v2 and so on. The versions form a binary tree, which is
 // read faster than a chain. The versions in notes are ordinary documents.
@@ -48,6 +52,7 @@ func (n *node) putHistoryOf(t *testing.T, owner *wire.Owner, versions int, notes
 			metadata["_snipdb_replaced_by"] = fmt.Sprint("v", (i-1)/2)
 		}
 		doc := &wire.DocumentInput{Owner: owner, Content: wire.Content{text}, Metadata: []byte(toJSON(t, metadata))}
+		doc.ExpiresAt = &farOff
 		ops = append(ops, wire.Operation{Op: wire.OpPutDoc, ID: fmt.Sprint("v", i), Doc: doc})
 	}
 	for batch := range slices.Chunk(ops, snippet.MaxBatch) {
@@ -64,14 +69,14 @@ func toJSON(t *testing.T, value any) string {
 	return string(encoded)
 }
 
-// permanentDocuments returns how many documents never expire.
+// permanentDocuments returns how many documents never expire, or not before farOff.
 func (n *node) permanentDocuments(t *testing.T) (permanent int) {
 	t.Helper()
 	for path := "/v1/collections/c/docs?limit=1000"; ; {
 		var page wire.DocumentList
 		n.want(t, 200, &page, "GET", path, "")
 		for _, doc := range page.Items {
-			if doc.ExpiresAt == nil {
+			if doc.ExpiresAt == nil || !doc.ExpiresAt.Before(farOff.Time) {
 				permanent++
 			}
 		}
@@ -191,11 +196,9 @@ func TestAFactThatAQuotaRefusesLeavesALongHistoryAlone(t *testing.T) {
 	n := startNode(t, nil)
 	n.putHistoryOf(t, &wire.Owner{Type: "user", ID: "ana"}, longHistory)
 	n.want(t, 200, nil, "PUT", "/v1/collections/c", fmt.Sprintf(`{"quota":{"documents":%d}}`, longHistory))
-	// The fact must be temporary, or it would be suspended, and its history would keep its lifetime anyway.
-	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v0", `{"expires_at":"2999-01-01T00:00:00Z"}`)
 	const shorter = `{"text":"at home","replaces":["v0"],"days":30}`
 	refused := n.want(t, 403, nil, "POST", rememberPath, shorter, wire.HeaderIdempotencyKey, "key").problem(t)
-	if got := n.permanentDocuments(t); refused.Outcome != contract.OutcomeNotApplied || got != longHistory-1 {
+	if got := n.permanentDocuments(t); refused.Outcome != contract.OutcomeNotApplied || got != longHistory {
 		t.Errorf("the refusal is %+v, and %d documents are still permanent", refused, got)
 	}
 }

@@ -108,6 +108,67 @@ func TestAFactThatBecomesTemporarySuspendsWhatItHasReplaced(t *testing.T) {
 	n.wantHistory(t, "Another fact lets the clock advance.", "Desk", "Lyon", "Office>Desk")
 }
 
+// Each way begins with the fact or the ordinary document "home", and ends with a trip of seven days.
+func TestTheHomeReturnsHoweverTheTripWasStored(t *testing.T) {
+	const trip = `{"text":"Rome","days":7,"replaces":["home"]}`
+	const overwrite = `{"id":"home","text":"Rome","days":7}`
+	const move = `{"id":"rome","text":"Rome","replaces":["home"]}`
+	const patch = `{"expires_at":"2999-01-01T00:00:00Z"}`
+	n := startNode(t, nil)
+	for name, calls := range map[string][]string{
+		"said again":             {trip, `{"text":"Rome"}`},
+		"said again with its id": {overwrite, `{"id":"home","text":"Rome"}`},
+		"stored first":           {`{"text":"Rome"}`, trip, trip},
+		"replaced first":         {move, trip},
+		"overwritten":            {overwrite, overwrite},
+		"overwritten twice":      {`{"id":"home","text":"Pisa","days":9}`, overwrite},
+		"replaced by its id":     {`{"id":"home","text":"Rome","days":7,"replaces":["home"]}`},
+		"patched and shortened":  {move, patch, `{"id":"rome","text":"Rome","days":7}`},
+		"patched and replaced":   {move, patch, `{"text":"Pisa","days":7,"replaces":["rome"]}`},
+	} {
+		for _, kind := range []string{"fact", "document"} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				defer n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+				if kind == "fact" {
+					n.putFact(t, "home", "Lyon")
+				} else {
+					n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/home", `{"content":"Lyon"}`)
+				}
+				var last wire.Fact
+				for _, body := range calls {
+					if body == patch {
+						n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/rome", body)
+						continue
+					}
+					out := n.remember(t, body)
+					last = wire.Fact{ID: out.ID, ExpiresAt: out.ExpiresAt}
+				}
+				if days := lifetimeOf(last); days != 7 || n.permanentDocuments(t) != 1 {
+					t.Errorf("the trip lasts %d days, and %d documents are permanent", days, n.permanentDocuments(t))
+				}
+				n.want(t, 200, nil, "POST", forgetPath, toJSON(t, wire.ForgetInput{IDs: []string{last.ID}}))
+				n.wantHistory(t, "Lyon")
+			})
+		}
+	}
+}
+
+func TestDaysDoNotShortenAnEstablishedFact(t *testing.T) {
+	n := startNode(t, nil)
+	n.putFact(t, "rome", "Rome")
+	n.remember(t, `{"id":"home","text":"Lyon"}`)
+	n.remember(t, `{"text":"Rome","days":7}`)
+	n.remember(t, `{"text":"Rome","days":7,"replaces":["rome"]}`)
+	got := n.want(t, 422, nil, "POST", rememberPath, `{"text":"Rome","days":7,"replaces":["home"]}`).problem(t)
+	if !strings.Contains(got.Detail, `with the id "rome"`) || n.permanentDocuments(t) != 2 {
+		t.Errorf("the refusal is %+v, and %d documents are permanent", got, n.permanentDocuments(t))
+	}
+	advised := n.remember(t, `{"id":"rome","text":"Rome","days":7,"replaces":["home"]}`)
+	if !slices.Equal(advised.Returning, []string{"home"}) {
+		t.Errorf("the response is %+v", advised)
+	}
+}
+
 func TestATripUnderTheSameIDKeepsTheHistory(t *testing.T) {
 	n := startNode(t, nil)
 	n.remember(t, `{"id":"place","text":"Porto"}`)
@@ -261,6 +322,8 @@ func (m *tripModel) create() {
 		in.ID = m.stored[replaced[0]].ID
 	case way == 1:
 		m.remember(in)
+	case len(replaced) > 0 && way == 2:
+		m.remember(wire.RememberInput{Text: in.Text})
 	}
 	in.Replaces = m.ids(replaced)
 	if days == 0 {
@@ -292,9 +355,10 @@ func (m *tripModel) create() {
 func (m *tripModel) repeat() {
 	for _, text := range m.some(1, m.current()) {
 		in := wire.RememberInput{Text: text}
-		days := []int{1, 5, 9, forGood}[m.random.IntN(4)]
-		if days != forGood {
-			in.Days = float64(days)
+		days := []int{0, 1, 5, 9, 99_999}[m.random.IntN(5)]
+		in.Days = float64(days)
+		if days == 99_999 || days == 0 && len(m.waitingFor(text)) == 0 {
+			days = forGood
 		}
 		m.setLifetime(text, max(days, m.days[text]))
 		m.remember(in)

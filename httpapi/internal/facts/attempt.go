@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -70,17 +71,8 @@ func (r *rememberCall) write(ctx context.Context, v *version) (*wire.RememberRes
 			return nil, err
 		}
 	}
-	// A fact that would have returned for good mustn't get the lifetime of the fact that it has waited for.
-	v.returnsEarly = v.stored != nil && v.stored.isSuspended() && (v.saidAgain || r.in.Days == 0)
-	if v.returnsEarly {
-		v.keepsLifetime = r.in.Days > 0 && outlives(v.stored.ExpiresAt, v.expires)
-		v.expires = v.stored.ExpiresAt
-	}
-	if r.in.Days == 0 && v.needsDays(replaced) {
-		return nil, refuse(wire.CodeInvalidField, "days",
-			"nothing was stored, because %q expires %s. Say how long the new text is true: "+
-				"call again with days, or with days 99999 to keep it for good",
-			replaced[0].ID, shownExpiry(replaced[0].ExpiresAt))
+	if err := r.settleLifetime(ctx, v, replaced); err != nil {
+		return nil, err
 	}
 	var overruled []string
 	v.fields, overruled = v.fields.merge(inherited)
@@ -172,7 +164,7 @@ func (r *rememberCall) lookUp(ctx context.Context, v *version) (replaced []docum
 
 // identify chooses v's id if the call gives none. Usually that is a new id. If the text is already stored (see
 // duplicates.go), v takes the duplicate's id, and adds the call's tags and metadata to the duplicate's. Repeating a
-// current memory doesn't shorten its lifetime, unless the call must say how long it lasts (see needsDays).
+// current memory doesn't shorten its lifetime, unless a first call may have left out the days (see mayLackDays).
 func (r *rememberCall) identify(ctx context.Context, v *version, replaced []document, inherited fields) error {
 	access, err := r.m.store.Access(ctx)
 	if err != nil {
@@ -202,7 +194,7 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 		return nil
 	}
 	switch {
-	case v.needsDays(replaced): // the call's days hold, even if a first call has stored the text for good
+	case v.mayLackDays(replaced): // the call's days hold, even if a first call has stored the text for good
 	case r.in.Days == 0 && allExpire(replaced):
 		v.expires = ownExpiry(known)
 	case known.former: // a restored version gets its lifetime as a new memory does
@@ -215,6 +207,42 @@ func (r *rememberCall) identify(ctx context.Context, v *version, replaced []docu
 	return nil
 }
 
+// settleLifetime gives v the stored memory's expiry where the call's would lose a permanent fact. It refuses a call
+// that leaves the lifetime in doubt.
+func (r *rememberCall) settleLifetime(ctx context.Context, v *version, replaced []document) error {
+	// A fact that would have returned for good mustn't get the lifetime of the fact that it has waited for.
+	v.returnsEarly = v.stored != nil && v.stored.isSuspended() && (v.saidAgain || r.in.Days == 0)
+	if v.returnsEarly {
+		v.keepsLifetime = r.in.Days > 0 && outlives(v.stored.ExpiresAt, v.expires)
+		v.expires = v.stored.ExpiresAt
+	}
+	if r.in.Days == 0 && v.needsDays(replaced) {
+		return refuse(wire.CodeInvalidField, "days",
+			"nothing was stored, because %q expires %s. Say how long the new text is true: "+
+				"call again with days, or with days 99999 to keep it for good",
+			replaced[0].ID, shownExpiry(replaced[0].ExpiresAt))
+	}
+	endsForGood := func(d document) bool { return d.ID != v.id && !d.former && d.ExpiresAt == nil }
+	if v.keepsLifetime && v.expires == nil && slices.ContainsFunc(replaced, endsForGood) {
+		return refuse(wire.CodeInvalidField, "days",
+			"nothing was stored, because this text is already stored for good, so what it replaces would never return. "+
+				"Call again with the id %q to make it temporary, or with days 99999 to replace for good", v.id)
+	}
+	if r.in.Days > 0 || !r.keepsText(v) || !outlives(v.expires, v.stored.ExpiresAt) {
+		return nil
+	}
+	// To mention a trip again doesn't say that the home is given up.
+	trip := []wire.Fact{v.stored.fact(0, "")}
+	if err := newMemory(r.m.store).addReturning(ctx, trip, strings.TrimSpace); err != nil {
+		return err
+	}
+	if len(trip[0].WillReturn) > 0 {
+		v.expires = v.stored.ExpiresAt
+		r.notes.add("it still expires, because other memories return then; to keep it for good, send days 99999")
+	}
+	return nil
+}
+
 // allExpire reports whether the replaced memories are temporary, and not all of them are former versions.
 func allExpire(replaced []document) bool {
 	isPermanent := func(d document) bool { return d.ExpiresAt == nil }
@@ -223,17 +251,18 @@ func allExpire(replaced []document) bool {
 }
 
 // needsDays reports whether only the caller can know how long v lasts. What replaces a trip may be its next stop, or a
-// move for good. A stored text has a lifetime already, unless it is permanent and newer than what it replaces: an agent
-// often stores a correction without days, and adds replaces in a second call.
+// move for good. A stored text has a lifetime already.
 func (v *version) needsDays(replaced []document) bool {
-	if !allExpire(replaced) || v.returnsEarly {
-		return false
-	}
-	if !v.saidAgain {
-		return true
-	}
+	return allExpire(replaced) && !v.returnsEarly && (!v.saidAgain || v.mayLackDays(replaced))
+}
+
+// mayLackDays reports whether v's stored text is permanent, and newer than what it replaces. An agent often stores a
+// correction without days, and adds replaces in a second call.
+func (v *version) mayLackDays(replaced []document) bool {
+	isOther := func(old document) bool { return old.ID != v.id }
 	isNewer := func(old document) bool { return old.CreatedAt.After(v.stored.CreatedAt.Time) }
-	return v.stored.remembered && ownExpiry(v.stored) == nil && !slices.ContainsFunc(replaced, isNewer)
+	isCorrection := slices.ContainsFunc(replaced, isOther) && !slices.ContainsFunc(replaced, isNewer)
+	return isCorrection && v.stored.remembered && ownExpiry(v.stored) == nil
 }
 
 // describe sets the status in out, and adds notes that tell the caller how writing v changes the stored memory.

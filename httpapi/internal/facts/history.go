@@ -187,7 +187,7 @@ func inheritedFields(replaced []document, given fields) (inherited fields, dispu
 type replacement struct {
 	// linked become ordinary former versions, and suspended become suspended facts.
 	linked, suspended []document
-	// copied is set if the call overwrites a memory that it also replaces.
+	// copied is set if the call overwrites a memory that it also replaces, or a permanent one by a temporary one.
 	copied bool
 }
 
@@ -195,6 +195,7 @@ type replacement struct {
 func (r *rememberCall) sortOut(
 	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
 ) (rep replacement, _ error) {
+	rep.copied = v.suspendsStored() && !r.keepsText(v)
 	for _, old := range replaced {
 		if old.ID == v.id {
 			rep.copied = !r.keepsText(v)
@@ -240,7 +241,7 @@ func (r *rememberCall) sortOut(
 		}
 		out.Replaced = append(out.Replaced, old.ID)
 	}
-	earlier, err := r.replacedForGood(ctx, v)
+	earlier, err := r.replacedForGood(ctx, v, rep.linked)
 	isNamed := func(d document) bool { return withID(rep.suspended, d.ID) != nil }
 	rep.suspended = append(rep.suspended, slices.DeleteFunc(earlier, isNamed)...)
 	return rep, err
@@ -312,9 +313,8 @@ func (r *rememberCall) link(
 	return plan{main: slices.Concat(ops, relinked), history: slices.Concat(unlinked, extended), shortenings: older}, err
 }
 
-// copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. It is
-// for a call that has the same id in id and in replaces. moved has the former versions that a suspended copy takes
-// along. shortened is set if the copy gets an earlier expiry.
+// copyToHistory returns the operations that keep the text which v overwrites as a former version, under a new id. moved
+// has the former versions that a suspended copy takes along. shortened is set if the copy gets an earlier expiry.
 func (r *rememberCall) copyToHistory(
 	ctx context.Context, v *version, out *wire.RememberResult,
 ) (ops []wire.Operation, moved []document, shortened bool, _ error) {
@@ -324,8 +324,7 @@ func (r *rememberCall) copyToHistory(
 		return nil, nil, false, err
 	}
 	id := uuid.NewString()
-	isCurrentOrReturning := !old.former || old.isSuspended()
-	suspended := isCurrentOrReturning && v.suspends(old)
+	suspended := v.suspendsStored()
 	shortened = !suspended && outlives(old.ExpiresAt, v.expires)
 	expiry := old.ExpiresAt
 	if shortened {

@@ -43,26 +43,36 @@ func (v *version) suspends(old *document) bool {
 	return v.expires != nil && old.remembered && old.ExpiresAt == nil
 }
 
-// replacedForGood returns the permanent facts that v has replaced earlier, if the call only makes v temporary. They
-// must be suspended now, as if v had been temporary from the start.
-func (r *rememberCall) replacedForGood(ctx context.Context, v *version) ([]document, error) {
-	becomesTemporary := r.keepsText(v) && !v.stored.former && v.stored.ExpiresAt == nil && v.expires != nil
-	if !becomesTemporary {
-		return nil, nil
-	}
-	older, err := r.m.predecessors(ctx, []document{*v.stored}, nil)
-	slices.SortStableFunc(older, func(a, b document) int { return b.UpdatedAt.Compare(a.UpdatedAt.Time) })
-	var facts []document
-	hasCopy := false
-	for _, doc := range older {
-		// All earlier texts of v's id link to that id (see copyToHistory), but v has replaced only the last of them.
-		isCopy := doc.CreatedAt.Equal(v.stored.CreatedAt.Time)
-		if doc.former && v.suspends(&doc) && (!isCopy || !hasCopy) {
-			facts = append(facts, doc)
+// suspendsStored reports whether v, if it overwrites another text, suspends a copy of that text.
+func (v *version) suspendsStored() bool {
+	old := v.stored
+	return v.expires != nil && old != nil && old.ExpiresAt == nil && (!old.former || old.isSuspended())
+}
+
+// replacedForGood returns the permanent facts that v, or a memory whose history v takes over, has replaced before it
+// became temporary, by this call or by a patch. They must be suspended now, as if it had been temporary from the start.
+func (r *rememberCall) replacedForGood(ctx context.Context, v *version, linked []document) (facts []document, _ error) {
+	for _, root := range v.roots(linked) {
+		isTemporary := root.ExpiresAt != nil || root.ID == v.id && r.keepsText(v)
+		if v.expires == nil || root.former || !isTemporary {
+			continue
 		}
-		hasCopy = hasCopy || isCopy
+		older, err := r.m.predecessors(ctx, []document{root}, nil)
+		if err != nil {
+			return nil, err
+		}
+		slices.SortStableFunc(older, func(a, b document) int { return b.UpdatedAt.Compare(a.UpdatedAt.Time) })
+		hasCopy := false
+		for _, doc := range older {
+			// All earlier texts of an id link to that id (see copyToHistory), but only the last of them is to return.
+			isCopy := doc.CreatedAt.Equal(root.CreatedAt.Time)
+			if doc.former && !doc.isSuspended() && doc.ID != v.id && v.suspends(&doc) && (!isCopy || !hasCopy) {
+				facts = append(facts, doc)
+			}
+			hasCopy = hasCopy || isCopy
+		}
 	}
-	return facts, err
+	return facts, nil
 }
 
 // waitingFor returns the suspended facts that wait for a memory whose history v takes over, except v itself.
@@ -111,7 +121,7 @@ func (r *rememberCall) historyToMove(ctx context.Context, old *document) ([]docu
 	if ownOperations+len(r.in.Replaces)+len(moved) > snippet.MaxBatch {
 		return nil, refuse(wire.CodeInvalidField, "id",
 			"nothing was stored, because the %d former versions of %q are too many to move to another id; "+
-				"call again with the same replaces, but without id", len(moved), old.ID)
+				"call again without id, and with that id in replaces", len(moved), old.ID)
 	}
 	return moved, err
 }

@@ -72,13 +72,13 @@ func factsLaterText(m memoryTest) {
 	a.finds(toolInput{"query": "turn"}, "turn")
 	a.must("read", toolInput{"id": "note"}, "!replaced_by")
 	correction = a.stores(toolInput{"text": "newer", "replaces": correction, "days": 0.5})
-	for _, id := range []string{"chat", "note", "untouched", "unhashed", "edited", own} {
+	for _, id := range []string{"chat", "note", "untouched", "unhashed", "hashed", "edited", own} {
 		if expiry := m.expiry(id); !expiry.IsZero() {
 			m.t.Errorf("%s expires at %v", id, expiry)
 		}
 	}
-	a.must("forget", toolInput{"ids": correction}, `"former_versions":2`, "were kept")
-	a.has("chat", "edited", "note 2", "own 2", "unhashed", "untouched")
+	a.must("forget", toolInput{"ids": correction}, `"former_versions":1`, "were kept")
+	a.has("chat", "edited", "hashed", "note 2", "own 2", "unhashed", "untouched")
 }
 
 // A former version that gets a new text also gets its original expiry back, however often replacements have shortened
