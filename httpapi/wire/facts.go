@@ -28,7 +28,7 @@ type RememberInput struct {
 	// that need it.
 	KeepPermanent bool `json:"keep_permanent,omitempty"`
 	// ID is an id of your choice. An existing document with this id is overwritten. Its text is kept as a former
-	// version only if replaces has the id too.
+	// version only if replaces has the id too, or if it is permanent and the new fact expires.
 	ID string `json:"id,omitempty"`
 	// IfAbsent refuses the request with already_exists if it would overwrite the document with that id.
 	IfAbsent bool `json:"if_absent,omitempty"`
