@@ -8,9 +8,9 @@ import (
 	"iter"
 	"slices"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -124,11 +124,8 @@ func (st *Store) MakeRoom() error {
 
 // freeBytes returns the free space of a folder's disk.
 func freeBytes(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("storage: free space of %s: %w", dir, err)
-	}
-	return int64(st.Bavail) * int64(st.Bsize), nil
+	free, _, err := diskspace.Measure(dir)
+	return int64(free), err
 }
 
 // spareBytes returns the free space that writes don't need.

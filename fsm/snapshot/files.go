@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"golang.org/x/sys/unix"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // dirMode and fileMode keep the data from other users of the machine.
@@ -114,11 +114,8 @@ func copyFile(src, dst string, size int64) error {
 
 // freeBytes returns the free space of dir's file system for unprivileged processes.
 func freeBytes(dir string) (uint64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("snapshot: free space of %s: %w", dir, err)
-	}
-	return st.Bavail * uint64(st.Bsize), nil
+	free, _, err := diskspace.Measure(dir)
+	return free, err
 }
 
 func wrap(err error, verb, what string) error {

@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/snipdb/snipdb/cmd/internal/cgroup"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // tmpfsMagic is in statfs(2).
@@ -36,13 +37,7 @@ func onDifferentDisks(a, b string) bool {
 	return syscall.Stat(a, &statA) == nil && syscall.Stat(b, &statB) == nil && statA.Dev != statB.Dev
 }
 
-func diskSpace(dir string) (free, total uint64, err error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, 0, fmt.Errorf("statfs %s: %w", dir, err)
-	}
-	return st.Bavail * uint64(st.Bsize), st.Blocks * uint64(st.Bsize), nil
-}
+func diskSpace(dir string) (free, total uint64, err error) { return diskspace.Measure(dir) }
 
 func fileLimit() (soft, hard uint64, err error) {
 	var limit syscall.Rlimit

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // Dir is the data directory of one node. Only the process that holds its lock may use it;
@@ -149,16 +150,11 @@ func (d *Dir) SeparateLogDisk() func() (free, total uint64, err error) {
 }
 
 func (d *Dir) freeAt(folder string) (free, total uint64, err error) {
-	var stat unix.Statfs_t
-	err = unix.Statfs(folder, &stat)
+	free, total, err = diskspace.Measure(folder)
 	if errors.Is(err, os.ErrNotExist) { // the first start creates it
-		err = unix.Statfs(d.path, &stat)
+		return diskspace.Measure(d.path)
 	}
-	if err != nil {
-		return 0, 0, fmt.Errorf("get the free space of %s: %w", d.path, err)
-	}
-	size := uint64(stat.Bsize)
-	return stat.Bavail * size, stat.Blocks * size, nil
+	return free, total, err
 }
 
 var errNoLog = errors.New("there is no Raft log: the node has never run, or its log is lost")
