@@ -188,7 +188,11 @@ func (d *diskRole) handOverIfLow(ctx context.Context, isLow, canLead bool, now t
 		return
 	case !canLead:
 		if !d.logged {
-			d.log.Warn("the data disk is low, and no other voter that has space can lead: writes are refused")
+			// Writes may still pass. The gate logs when it begins to refuse them.
+			disk := d.gate.Disk()
+			d.log.Warn("the data disk is low, and no other voter that has space can lead: "+
+				"free space, because writes need more than --disk-low-bytes",
+				"left_bytes", disk.Left, "low_bytes", disk.Mark)
 		}
 		d.logged = true
 		return

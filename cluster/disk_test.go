@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -361,4 +363,28 @@ func TestALoneLeaderAcceptsWritesWhenItsDiskHasSpaceAgain(t *testing.T) {
 	})
 	free.Store(plenty)
 	c.write("after", "x")
+}
+
+// A leader looks for a successor from 1.2 times the mark on, and takes writes down to the mark.
+func TestTheLogSaysRefusedOnlyWhenWritesAre(t *testing.T) {
+	var free atomic.Uint64
+	free.Store(1100 << 20)
+	refused := &logSearch{text: "refused"}
+	warned := &logSearch{text: "no other voter that has space can lead"}
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) {
+		o.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(refused, warned), nil))
+		o.Admission.Logger = o.Logger
+		o.Admission.DiskLowBytes = 1 << 30
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
+	}
+	c.start("n1", 0)
+	c.allReady()
+	waitFor(t, "the warning", warned.found.Load)
+	c.write("passes", "x")
+	if refused.found.Load() {
+		t.Error("the log speaks of refusals, although writes pass")
+	}
+	free.Store(lowish)
+	waitFor(t, "the log says that writes are refused", refused.found.Load)
 }

@@ -266,18 +266,21 @@ func (g *Gate) refuses(
 		}
 	case contract.DiskLow:
 		if g.noQuorum {
-			return all("too few voters have room on their data disks: free space on them, or start those that are down")
+			return all("too few voters have room on their data disks: " +
+				"free space on them, lower their --disk-low-bytes, or start those that are down")
 		}
 		if d.Full {
-			return all("the data disk has %d MiB left, too little even for deletions: free space", d.free>>20)
+			return all("the data disk has %d MiB left, too little even for deletions: "+
+				"free space, or lower --disk-low-bytes", d.free>>20)
 		}
 		if !deletes && g.lowFor(size) { // deletions free space
 			return all("the data disk has %d MiB left, of which %d are needed for what is in memory: "+
-				"free space, or delete data, until it has more than %.0f MiB beside these",
+				"free space, or delete data, until it has more than %.0f MiB beside these; or lower --disk-low-bytes",
 				d.free>>20, (d.free-d.Left)>>20, lowEnds*float64(d.Mark>>20))
 		}
 		if !deletes && g.scarce {
-			return all("most voters have nearly full data disks: free space on them, or delete data")
+			return all("most voters have nearly full data disks: " +
+				"free space on them, delete data, or lower their --disk-low-bytes")
 		}
 	case contract.MemoryLow:
 		if g.memoryLow && !deletes {

@@ -3,6 +3,7 @@ package admission
 import (
 	"errors"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -382,4 +383,21 @@ func TestRefusingNeedsNoTraffic(t *testing.T) {
 	g.poll(time.Now())
 	must(t, g.Acquire(1, false))
 	want("full", map[contract.OverloadReason]float64{contract.QueueFull: 1})
+}
+
+// Deleting can't help a small database on a disk that others have filled, but a lower mark can.
+func TestARefusalForSpaceNamesTheSetting(t *testing.T) {
+	for name, change := range map[string]func(*Gate, *gateInputs){
+		"low":       func(_ *Gate, s *gateInputs) { s.free = 1 << 30 },
+		"full":      func(_ *Gate, s *gateInputs) { s.free = 400 << 20 },
+		"scarce":    func(g *Gate, _ *gateInputs) { g.SetScarce(true) },
+		"no quorum": func(g *Gate, _ *gateInputs) { g.SetVoters(true, false) },
+	} {
+		g, s := newTestGate(defaults())
+		change(g, s)
+		g.poll(time.Now())
+		if err := g.Check(10, false); err == nil || !strings.Contains(err.Error(), "--disk-low-bytes") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }
