@@ -353,6 +353,7 @@ func (b *Batch) writeRows(at uint64) {
 		o, id := &b.overlays[cf], b.db.n.families[cf].id
 		for _, t := range o.ranges {
 			b.rep.deleteRange(id, t.lo, t.hi)
+			b.rep.ranges[cf]++
 		}
 		for _, rowIndex := range o.between(nil, nil) {
 			r := &o.rows[rowIndex]

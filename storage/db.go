@@ -76,6 +76,8 @@ type DB struct {
 	compactsAlone atomic.Bool
 	// roomWanted makes the next round of Store.Reclaim compact, whatever its estimate of the waste.
 	roomWanted atomic.Bool
+	// lastSample is nil until the waste has been sampled.
+	lastSample atomic.Pointer[wasteSample]
 	// missingBytes is Stats.MissingBytes.
 	missingBytes atomic.Uint64
 	// damaged is true if Store.Damage has last returned an error.
@@ -319,6 +321,7 @@ func (db *DB) Commit(b *Batch, at Position) error {
 		return fmt.Errorf("storage: commit %s: %w", at, err)
 	}
 	db.n.suspects.deleted(b.rep.deletions)
+	db.n.suspects.deletedRanges(b.rep.ranges)
 	idem := b.idem
 	db.idem.Store(&idem)
 	db.hash.Store(&hashState{total: b.accounts.total, points: b.accounts.points})

@@ -23,6 +23,8 @@ type rep struct {
 	count uint32
 	// deletions is a sample of the deleted keys. It goes to suspects.deleted once the batch is written.
 	deletions deletionSample
+	// ranges counts the range deletions, for suspects.deletedRanges.
+	ranges rangeCounts
 }
 
 // Operation types; the first of each pair is for column family 0.

@@ -54,6 +54,8 @@ type suspects struct {
 	sampled [familyCount]int
 	// ranges are the key ranges that the text index has deleted (reclaim_words.go).
 	ranges []grocksdb.Range
+	// unflushed counts the range deletions since the last flush that they have caused (reclaim_ranges.go).
+	unflushed rangeCounts
 }
 
 func newSuspects() *suspects { return &suspects{added: make(chan struct{}, 1)} }
@@ -188,9 +190,7 @@ func nextRound(notBefore, begun time.Time, took time.Duration) time.Time {
 
 // compactTombstones is one round.
 func (db *DB) compactTombstones(ctx context.Context) error {
-	// The Raft snapshot keeps the files that a compaction replaces. On a disk that is nearly low, only Reclaim
-	// compacts, after which the node replaces the snapshot.
-	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare < 0 {
+	if err := db.flushRangeDeletions(ctx); err != nil {
 		return err
 	}
 	err := db.compactAbove(ctx, db.usualFloor(), func() error {
@@ -208,7 +208,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 }
 
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
-// manyTombstones together.
+// manyTombstones together and there is room.
 func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 	var previous probedRange // the range that was probed forward from the previous suspect
 	for _, suspect := range db.n.suspects.take(cf) {
@@ -224,8 +224,9 @@ func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 		}
 		after := probedRange{keyRange: keyRange{lo: []byte(suspect)}}
 		after.hi, after.tombstones, err = db.n.probe(cf, after.keyRange, 0)
-		if err == nil && before.tombstones+after.tombstones >= manyTombstones {
-			err = db.n.compactRange(cf, keyRange{lo: before.lo, hi: after.hi})
+		both := keyRange{lo: before.lo, hi: after.hi}
+		if err == nil && before.tombstones+after.tombstones >= manyTombstones && db.hasRoomToCompact(cf, both) {
+			err = db.n.compactRange(cf, both)
 			after.tombstones = 0
 		}
 		if err != nil || after.hi == nil { // the probe has reached the end of the family

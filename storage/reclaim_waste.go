@@ -46,12 +46,44 @@ func (db *DB) waste() (waste, error) {
 		return w, nil
 	}
 	var sum uint64
-	for cf, sampled := range db.sampledWaste() {
+	for cf, sampled := range db.currentSample().byFamily {
 		w.byFamily[cf] = max(w.byFamily[cf], sampled)
 		sum += w.byFamily[cf]
 	}
 	w.total = max(w.total, sum)
 	return w, nil
+}
+
+// wasteSample is a result of sampledWaste, and the state of the column families for which it holds.
+type wasteSample struct {
+	state    [familyCount]familyState
+	byFamily [familyCount]uint64
+}
+
+// familyState changes whenever the waste of a column family may have changed.
+type familyState struct {
+	// version changes with each flush and compaction.
+	version uint64
+	// writes counts the entries of the memtable.
+	writes uint64
+}
+
+// currentSample returns the last sample, or takes a new one if the database has changed. So an idle node reads nothing.
+func (db *DB) currentSample() *wasteSample {
+	var state [familyCount]familyState
+	for cf := range familyCount {
+		writes := "num-entries-active-mem-table"
+		if cf == cfMeta { // even an idle node replaces its position and its clock, which are tiny
+			writes = "num-deletes-active-mem-table"
+		}
+		state[cf] = familyState{db.familyProperty(cf, "current-super-version-number"), db.familyProperty(cf, writes)}
+	}
+	sample := db.lastSample.Load()
+	if sample == nil || sample.state != state {
+		sample = &wasteSample{state, db.sampledWaste()}
+		db.lastSample.Store(sample)
+	}
+	return sample
 }
 
 // countedWaste compares the number of rows that RocksDB has of documents, texts and vectors with the number that the

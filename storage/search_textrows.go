@@ -97,6 +97,7 @@ func (w *wordRows) Delete(key []byte) {
 
 func (w *wordRows) DeleteRange(lo, hi []byte) {
 	w.rep.deleteRange(w.family(), lo, hi)
+	w.rep.ranges[cfWords]++
 	w.dropped = append(w.dropped, grocksdb.Range{Start: slices.Clone(lo), Limit: slices.Clone(hi)})
 }
 
@@ -106,6 +107,7 @@ func (w *wordRows) Write() error {
 	}
 	err := w.n.writeRep(w.rep.bytes())
 	w.n.suspects.deleted(w.rep.deletions)
+	w.n.suspects.deletedRanges(w.rep.ranges)
 	w.n.suspects.dropped(w.dropped)
 	w.dropped = nil
 	*w.rep = newRep(w.rep.b)
