@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // shape is a kind of entry for the benchmarks.
@@ -61,7 +60,6 @@ func (s *shape) entries(b *testing.B, count int) [][]byte {
 
 // prepare writes what the entries change.
 func (s *shape) prepare(m *machine) (index uint64) {
-	m.one(setLevel(storage.FormatLevel))
 	for n := 0; n < s.before; n++ {
 		d := putDoc(fmt.Sprint("d", n))
 		for range 10 {

@@ -97,15 +97,8 @@ func TestAnEstimateReadsLittleMoreThanItsCeiling(t *testing.T) {
 	}
 }
 
-func twoShardsAtTheNewestLevel(t *testing.T) (s *shards, old, next *machine) {
-	s, old, next = twoShards(t)
-	old.one(setLevel(storage.NewestLevel))
-	next.one(setLevel(storage.NewestLevel))
-	return s, old, next
-}
-
 func TestAMigrationReadsLittleMoreThanItMoves(t *testing.T) {
-	s, old, next := twoShardsAtTheNewestLevel(t)
+	s, old, next := twoShards(t)
 	documents := largestMetadata(old)
 	s.beginMove(1)
 	v, err := old.f.View(t.Context(), 0)
@@ -126,7 +119,7 @@ func TestAMigrationReadsLittleMoreThanItMoves(t *testing.T) {
 
 // A migration would otherwise stand still until the key has expired.
 func TestAResultWithLargeMetadataAndALongTextMoves(t *testing.T) {
-	s, old, next := twoShardsAtTheNewestLevel(t)
+	s, old, next := twoShards(t)
 	old.must(withMetadata(putDoc("d", prose(mib)), largestText()))
 	patch := keyed("k", "vector", mutation(patchSnip(&command.PatchSnippet{Id: "d", Vector: vector(2)})))
 	first := old.one(patch)

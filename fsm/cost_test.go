@@ -12,16 +12,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 const mib = 1 << 20
 
-// newCostMachine returns the only shard of a cluster at the newest level, with a collection.
+// newCostMachine returns the only shard of a cluster, with a collection.
 func newCostMachine(t *testing.T, dimension uint32) *machine {
 	m := newMachine(t)
-	m.one(setLevel(storage.NewestLevel))
 	m.one(setSlots("s0", slices.Repeat([]byte{0xff}, slotsBytes)))
 	m.must(putColl(&command.PutCollection{Dimension: &dimension}))
 	return m

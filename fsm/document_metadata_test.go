@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -19,7 +20,7 @@ func TestTheLimitOfMetadataDependsOnTheLevel(t *testing.T) {
 		m.GetPutDocument().Metadata = []byte(metadata)
 		return m
 	}
-	m := newMachine(t)
+	m := newMachineAt(t, command.LargeMetadataLevel-1)
 	for _, test := range []struct {
 		level          uint32
 		limit          int
@@ -30,7 +31,7 @@ func TestTheLimitOfMetadataDependsOnTheLevel(t *testing.T) {
 			"the metadata patch does not give metadata within the limits of 65536 bytes and 16 levels",
 		},
 		{
-			command.LargeMetadataLevel, 1 << 20, "metadata may have at most 1048576 bytes, it has 1048577",
+			storage.NewestLevel, 1 << 20, "metadata may have at most 1048576 bytes, it has 1048577",
 			`the metadata patch does not give metadata within the limits of 1048576 bytes and 16 levels ` +
 				`for document "d"`,
 		},

@@ -7,6 +7,10 @@ import (
 )
 
 func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
+	testRenewal(t, newMachine(t))
+}
+
+func testRenewal(t *testing.T, m *machine) {
 	const created, renewed, now = t0 - 100, t0 + 10, t0 + 20
 	put := func(createdMs, renewedMs int64, snippets ...*command.SnippetInput) *command.Mutation {
 		m := putDoc("d", snippets...)
@@ -16,14 +20,7 @@ func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
 		return m
 	}
 	a, b, c := text("a"), text("b"), text("c")
-	m := newMachine(t)
-	m.one(setLevel(command.RenewalLevel - 1))
 	m.must(put(created, 0, a))
-	m.must(put(0, 0, b))
-	if d, _ := m.document("c", "d"); d.RenewedMs != 0 {
-		t.Fatalf("renewed below the format level: %+v", d)
-	}
-	m.one(setLevel(command.RenewalLevel))
 	m.one(stageChunk(7, 0, a, b))
 	m.one(stageChunk(8, 0, a, c))
 	for _, test := range []struct {
@@ -62,7 +59,19 @@ func TestOnlyAPutOfAnotherTextRenewsADocument(t *testing.T) {
 	m.verified()
 }
 
+func TestAPutRenewsNothingInAnOldLog(t *testing.T) {
+	m := newMachineAt(t, command.RenewalLevel-1)
+	m.must(putDoc("d", text("a")), putDoc("d", text("b")))
+	if d, _ := m.document("c", "d"); d.RenewedMs != 0 {
+		t.Errorf("renewed below the format level: %+v", d)
+	}
+}
+
 func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
+	testLastChangeOfACopy(t, newMachine(t))
+}
+
+func testLastChangeOfACopy(t *testing.T, m *machine) {
 	const created, appended, now = t0 - 100, t0 - 50, t0 + 20
 	copied := func(savedMs int64) *command.Command {
 		m := putDoc("d", text("a"))
@@ -75,8 +84,6 @@ func TestACopyKeepsTheLastChangeOfItsOriginal(t *testing.T) {
 		m.Op = &command.Mutation_PatchDocument{PatchDocument: &command.PatchDocument{Id: "d", SavedMs: &savedMs}}
 		return at(now, mutation(m))
 	}
-	m := newMachine(t)
-	m.one(setLevel(command.BackdatedLevel))
 	for _, step := range []struct {
 		name  string
 		write *command.Command
@@ -115,7 +122,6 @@ func TestAnEditIsNotBackdated(t *testing.T) {
 	expiring := dated("a", "t", `{"a":1}`)
 	expiring.GetPutDocument().ExpiresMs = now + 1000
 	m := newMachine(t)
-	m.one(setLevel(command.BackdatedLevel))
 	for _, test := range []struct {
 		name  string
 		write *command.Command
@@ -142,7 +148,6 @@ func TestAnEditIsNotBackdated(t *testing.T) {
 
 func TestAnEditCountsIfTheClientsClockWasAhead(t *testing.T) {
 	m := newMachine(t)
-	m.one(setLevel(command.BackdatedLevel))
 	for i, content := range []string{"first", "edited"} {
 		now := t0 + 10 + 1000*int64(i)
 		put := putDoc("d", text(content))

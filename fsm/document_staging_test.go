@@ -38,12 +38,6 @@ func dryRun(textBytes uint64, m *command.Mutation) *command.Mutation {
 	return m
 }
 
-func newStagingMachine(t *testing.T) *machine {
-	m := newMachine(t)
-	m.one(setLevel(command.StagingLevel))
-	return m
-}
-
 // stagingRows returns how many chunks are stored, and whether the staging area has a row.
 func (m *machine) stagingRows() (chunks int, area bool) {
 	m.tb.Helper()
@@ -94,7 +88,7 @@ func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {
 			m.rules = smallRules()
 			m.open()
 			defer m.close()
-			m.apply(setLevel(command.StagingLevel), mutation(putQuota(2, 40)))
+			m.must(putQuota(2, 40))
 		}
 		for range between(rt, "commands", 1, 30) {
 			c := genCommand(rt, plain.index, t0)
@@ -131,7 +125,7 @@ func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {
 }
 
 func TestARefusedStagedPutKeepsTheStoredVersion(t *testing.T) {
-	m := newStagingMachine(t)
+	m := newMachine(t)
 	m.must(putQuota(0, 20), ownedDoc("d", "o", text("old")))
 	m.apply(stageChunk(1, 0, text("the beginning fits")), stageChunk(1, 1, text("but not the end")))
 	m.expect(overQuota, mutation(fromChunks(1, 2, ownedDoc("d", "o"))))
@@ -146,7 +140,7 @@ func TestARefusedStagedPutKeepsTheStoredVersion(t *testing.T) {
 }
 
 func TestChunksExpire(t *testing.T) {
-	m := newStagingMachine(t)
+	m := newMachine(t)
 	m.apply(stageChunk(1, 0, text("abandoned")), stageChunk(2, 0, text("slow")))
 	m.apply(at(t0+StagingRetentionMs-1, tick()), stageChunk(2, 1, text("but alive")))
 	m.one(at(t0+StagingRetentionMs, tick()))
@@ -162,7 +156,7 @@ func TestChunksExpire(t *testing.T) {
 }
 
 func TestDiscardingUpToAnIndexSparesLaterDocuments(t *testing.T) {
-	m := newStagingMachine(t)
+	m := newMachine(t)
 	first := m.one(stageChunk(1, 0, text("secret"))).GetIndex()
 	m.apply(stageChunk(2, 0, text("later")), stageChunk(1, 1, text("secret")))
 	m.one(discardChunks(0, first))
@@ -174,9 +168,9 @@ func TestDiscardingUpToAnIndexSparesLaterDocuments(t *testing.T) {
 }
 
 func TestTheStagingAreaIsBoundedAndShared(t *testing.T) {
-	m := newStagingMachine(t)
+	m := newMachine(t)
 	begin := func(owner string) bool {
-		c := stageChunk(m.index, 0, text("x"))
+		c := stageChunk(m.index+1, 0, text("x"))
 		c.Scope, c.GetStageChunk().TotalBytes = &command.Owner{Type: "agent", Id: owner}, MaxStagingBytes/16
 		return m.one(c).GetOutcome().Applied()
 	}

@@ -70,7 +70,7 @@ func TestRepeatedCommandGetsTheFirstAnswer(t *testing.T) {
 			sameAnswer(t, first, m.one(keyed("k", "request", tt.make())))
 			must(t, m.restoreOwn(m.snapshot()))
 			sameAnswer(t, first, m.one(keyed("k", "request", tt.make())))
-			follower := newMachine(t)
+			follower := newFollower(t)
 			must(t, follower.receive(m, m.snapshot()))
 			follower.index = m.index
 			sameAnswer(t, first, follower.one(keyed("k", "request", tt.make())))

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // chat is a document with large metadata, which the stored result of each turn copies.
@@ -20,7 +19,6 @@ type chat struct {
 
 // newChat creates a chat whose metadata has exactly that size.
 func newChat(m *machine, metadataBytes int) *chat {
-	m.one(setLevel(storage.NewestLevel))
 	put := putDoc("chat")
 	put.GetPutDocument().Metadata = []byte(`{"a":"` + strings.Repeat("x", metadataBytes-len(`{"a":""}`)) + `"}`)
 	m.must(put)
@@ -130,7 +128,6 @@ func TestTrimmingLeavesOnlyTheFirstIDsOfABatch(t *testing.T) {
 		{documents: 10, idBytes: 1, ownerBytes: 250, named: 4},
 	} {
 		m := newMachine(t)
-		m.one(setLevel(storage.NewestLevel))
 		var mutations []*command.Mutation
 		for i := range tt.documents {
 			put := putDoc(fmt.Sprintf("%0*d", tt.idBytes, i))
@@ -202,7 +199,6 @@ func TestTrimmingPassesResultsThatHaveExpired(t *testing.T) {
 func TestResultsThatMoveHereAreTrimmed(t *testing.T) {
 	s := newShards(t, func(int) int { return 0 })
 	source, target := s.machines[0], s.machines[1]
-	target.one(setLevel(storage.NewestLevel))
 	for _, m := range s.machines {
 		m.must(putColl(&command.PutCollection{}))
 	}

@@ -73,7 +73,7 @@ func (c *consumer) wantError(want error) {
 
 func newFeedMachine(t *testing.T) *machine {
 	m := newMachine(t)
-	m.apply(initCluster("cluster-1"), setLevel(storage.FeedLevel))
+	m.one(initCluster("cluster-1"))
 	return m
 }
 
@@ -83,7 +83,11 @@ func removeTombstones(upToIndex uint64) *command.Command {
 }
 
 func TestTheFeedHasEachDocumentAtItsLastChange(t *testing.T) {
-	m := newFeedMachine(t)
+	testOrderOfTheFeed(t, newMachine(t))
+}
+
+func testOrderOfTheFeed(t *testing.T, m *machine) {
+	m.one(initCluster("cluster-1"))
 	m.must(ownedDoc("x", "a"), ownedDoc("y", "a", text("t")), ownedDoc("z", "b"), putDoc("gone"), deleteDoc("gone"))
 	m.one(batchOf(patchDoc("z", "T", ""), patchDoc("x", "T", ""), putDoc("n")))
 	all, a, b := m.consumer(""), m.consumer("a"), m.consumer("b")
@@ -113,12 +117,12 @@ func TestTheFeedHasEachDocumentAtItsLastChange(t *testing.T) {
 }
 
 func TestDocumentsFromBeforeTheFeedAreScanned(t *testing.T) {
-	m := newMachine(t)
-	m.apply(initCluster("cluster-1"), setLevel(storage.FeedLevel-1))
+	m := newMachineAt(t, storage.FeedLevel-1)
+	m.one(initCluster("cluster-1"))
 	m.must(ownedDoc("d1", "a"), putDoc("d2"), ownedDoc("d3", "a"), ownedDoc("d4", "a"), ownedDoc("d5", "a"))
 	all, a := m.consumer(""), m.consumer("a")
 	all.wantError(command.ErrLevel)
-	m.one(setLevel(storage.FeedLevel))
+	m.one(setLevel(storage.NewestLevel))
 	m.must(putDoc("d0"))
 	all.want("a/d1 d2 …")
 	a.want("a/d1 …")
@@ -289,7 +293,7 @@ func TestOnlyItsOwnChangesWakeAConsumer(t *testing.T) {
 		}
 	}
 
-	follower, wake := newMachine(t), make(chan struct{}, 1)
+	follower, wake := newFollower(t), make(chan struct{}, 1)
 	defer follower.f.Notifier().Subscribe(0, wake, feed.Topics("c", snippet.Owner{})...)()
 	if must(t, follower.receive(m, m.snapshot())); len(wake) == 0 {
 		t.Error("a snapshot doesn't wake the consumer")

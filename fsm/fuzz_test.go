@@ -42,15 +42,17 @@ func FuzzIdempotencyRow(f *testing.F) {
 
 // FuzzEntry applies any entry that the codec accepts. An error would stop every node of a
 // cluster for good, because the entry is in the log. Applied twice to the same state, an
-// entry must have the same results.
+// entry must have the same results. That also holds for the replay of the oldest logs.
 func FuzzEntry(f *testing.F) {
-	m := newMachine(f)
-	m.rules.maxSnippets = 1 << 10 // so that one entry can't take seconds
-	m.f.rules = m.rules
-	m.one(initCluster("cluster-1"))
-	m.one(setMember("n1", "h:1"))
-	m.must(ownedDoc("d", "o", embedded("a", 2), text("b")), in("other", putDoc("x", text("y"))))
-	m.one(keyed("k", "r", mutation(putDoc("e", text("long")))))
+	machines := []*machine{newMachine(f), newMachineAt(f, firstLevel)}
+	for _, m := range machines {
+		m.rules.maxSnippets = 1 << 10 // so that one entry can't take seconds
+		m.f.rules = m.rules
+		m.one(initCluster("cluster-1"))
+		m.one(setMember("n1", "h:1"))
+		m.must(ownedDoc("d", "o", embedded("a", 2), text("b")), in("other", putDoc("x", text("y"))))
+		m.one(keyed("k", "r", mutation(putDoc("e", text("long")))))
+	}
 	for _, c := range []*command.Command{
 		initCluster("cluster-2"), setMember("n2", ""), keyed("k", "r", mutation(putDoc("e"))),
 		keyed("k", "s", mutation(deleteDoc("d"))),
@@ -66,19 +68,32 @@ func FuzzEntry(f *testing.F) {
 		f.Add(entryOf(f, c))
 	}
 	f.Add(entryOf(f, mutation(putDoc("a")), mutation(putDoc("a")), keyed("k", "", mutation(putDoc("b")))))
-	f.Fuzz(func(t *testing.T, data []byte) { fuzzEntry(t, m, data) })
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, m := range machines {
+			fuzzEntry(t, m, data)
+		}
+	})
 }
 
 // FuzzShardEntry does the same with a shard, before and after it knows its slots, and while they move.
 func FuzzShardEntry(f *testing.F) {
+	shards := append(shardsToFuzz(f, storage.NewestLevel), shardsToFuzz(f, storage.IDReassignmentLevel)...)
+	for _, c := range shardCommands() {
+		f.Add(entryOf(f, c))
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, m := range shards {
+			fuzzEntry(t, m, data)
+		}
+	})
+}
+
+// shardsToFuzz returns a shard without slots, one with slots, and one whose slots move.
+func shardsToFuzz(f *testing.F, level uint32) (shards []*machine) {
 	half := slices.Repeat([]byte{0x0f}, 32)
-	var shards []*machine
 	for i := range 3 {
-		m := machineIn(f, f.TempDir(), sharedFor(f))
-		m.open()
-		f.Cleanup(m.close)
+		m := newMachineAt(f, level)
 		m.one(initCluster("cluster-1"))
-		m.one(setLevel(storage.IDReassignmentLevel))
 		m.must(ownedDoc("d", "o", embedded("a", 2), text("b")))
 		if i > 0 {
 			m.one(setSlots("s0", half))
@@ -91,14 +106,7 @@ func FuzzShardEntry(f *testing.F) {
 		}
 		shards = append(shards, m)
 	}
-	for _, c := range shardCommands() {
-		f.Add(entryOf(f, c))
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		for _, m := range shards {
-			fuzzEntry(t, m, data)
-		}
-	})
+	return shards
 }
 
 // shardCommands returns commands that only shards get.

@@ -197,7 +197,7 @@ var padding = regexp.MustCompile(`x{100,}`)
 func countPadding(run string) string { return fmt.Sprintf("<%d times x>", len(run)) }
 
 func checkGolden(t *testing.T, name string, log [][]*command.Command) {
-	m := newMachine(t)
+	m := newMachineAt(t, firstLevel)
 	m.term = 2
 	var b strings.Builder
 	for _, commands := range log {

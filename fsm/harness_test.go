@@ -47,6 +47,9 @@ func TestMain(m *testing.M) {
 // t0 is when the tests' commands are proposed.
 const t0 = int64(1_700_000_000_000)
 
+// firstLevel is the format level of a node that has applied nothing yet, and so that at which every log begins.
+const firstLevel = 1
+
 func must(tb testing.TB, err error) {
 	tb.Helper()
 	if err != nil {
@@ -60,6 +63,7 @@ type machine struct {
 	dir     string
 	options storage.Options
 	rules   rules
+	level   uint32 // the format level at which open starts a new state
 	shared  *storage.Shared
 	store   *storage.Store
 	snaps   *snapshot.Store
@@ -85,15 +89,29 @@ func machineIn(tb testing.TB, dir string, shared *storage.Shared) *machine {
 		dir:     dir,
 		options: storage.Options{Profile: storage.Small, CloseTimeout: 10 * time.Second},
 		rules:   formatRules(),
+		level:   storage.NewestLevel,
 		shared:  shared,
 		term:    1,
 	}
 }
 
-// newMachine opens a machine in a fresh directory and closes it with the test.
+// newMachine opens a machine at the newest format level in a fresh directory, and closes it with the test.
 func newMachine(tb testing.TB) *machine {
 	tb.Helper()
+	return newMachineAt(tb, storage.NewestLevel)
+}
+
+// newFollower opens the machine of a node that joins. It gets its format level from a snapshot or the log.
+func newFollower(tb testing.TB) *machine {
+	tb.Helper()
+	return newMachineAt(tb, firstLevel)
+}
+
+// newMachineAt is newMachine for tests of replay, which name the level of their log.
+func newMachineAt(tb testing.TB, level uint32) *machine {
+	tb.Helper()
 	m := machineIn(tb, tb.TempDir(), sharedFor(tb))
+	m.level = level
 	m.open()
 	tb.Cleanup(m.close)
 	return m
@@ -104,16 +122,32 @@ func (m *machine) open() {
 	dir := filepath.Join(m.dir, "state")
 	openStore := storage.OpenStore
 	_, err := os.Stat(dir)
-	if errors.Is(err, os.ErrNotExist) {
+	isNew := errors.Is(err, os.ErrNotExist)
+	if isNew {
 		openStore = openEmptyStore
 	}
 	m.store, err = openStore(dir, m.options, m.shared)
 	must(m.tb, err)
+	if isNew && m.level != firstLevel {
+		m.storeLevel(m.level)
+	}
 	m.snaps, err = snapshot.NewStore(filepath.Join(m.dir, "snapshots"), snapshot.Options{})
 	must(m.tb, err)
 	m.f, err = New(m.store, m.snaps, Options{Fatal: func(err error) { m.fatal = err }})
 	must(m.tb, err)
 	m.f.rules = m.rules
+}
+
+// storeLevel writes a format level into the store. Unlike a command, it takes no log index and doesn't start the
+// replicated clock, so a test's first entry is still the machine's first.
+func (m *machine) storeLevel(level uint32) {
+	m.tb.Helper()
+	db, release := m.store.DB()
+	defer release()
+	b := db.NewBatch()
+	defer b.Destroy()
+	b.SetLevel(level, "v9.8.7")
+	must(m.tb, db.Commit(b, db.Position()))
 }
 
 func (m *machine) close() {
@@ -149,6 +183,13 @@ func logOf(index, term uint64, data []byte) *raft.Log {
 // apply applies commands as the next entry and returns their results.
 func (m *machine) apply(commands ...*command.Command) []*command.Result {
 	m.tb.Helper()
+	now, _ := m.f.Level()
+	for _, c := range commands {
+		// The state machine would ignore the command, and the test would pass without ever seeing its level.
+		if level := c.GetSetLevel().GetLevel(); level != 0 && level < now {
+			m.tb.Fatalf("the machine is at level %d: to test level %d, open it with newMachineAt", now, level)
+		}
+	}
 	m.index++
 	answer := m.f.Apply(logOf(m.index, m.term, entryOf(m.tb, commands...)))
 	if m.fatal != nil {

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 )
 
 const idsConflict = command.Outcome_IDS_CONFLICT
@@ -18,6 +19,7 @@ const idsConflict = command.Outcome_IDS_CONFLICT
 // model is the state machine as simple as possible: maps, and a deep copy for each command
 // because it may fail. It shares only the protobuf types with the real one.
 type model struct {
+	Level    uint32 // the format level
 	Colls    map[string]*modelColl
 	NextID   int
 	Clock    int64
@@ -57,6 +59,8 @@ type modelSnippet struct {
 	Vector  int // its dimension; 0: none
 	Model   string
 	Rev     uint64
+
+	ByEmbedder bool // an embedder has made its vector, not a client
 }
 
 type modelRow struct {
@@ -64,6 +68,12 @@ type modelRow struct {
 	Outcome command.Outcome
 	Index   uint64
 	Expires int64
+}
+
+func (s *modelSnippet) dropVector() {
+	s.Vector = 0
+	s.Model = ""
+	s.ByEmbedder = false
 }
 
 func newModel() *model {
@@ -378,7 +388,7 @@ func (t *trial) dropVectors(coll *modelColl, cond *command.Condition, p *command
 	for _, d := range coll.Docs {
 		for i := range d.Snippets {
 			if s := &d.Snippets[i]; s.Number < coll.Stale {
-				s.Vector, s.Model = 0, ""
+				s.dropVector()
 			}
 		}
 	}
@@ -425,7 +435,7 @@ func (t *trial) putDoc(name string, coll *modelColl, cond *command.Condition, p 
 	if p.CreatedMs != nil {
 		d.Created = *p.CreatedMs
 	}
-	d.Title = p.Title
+	retitled := t.retitle(d, p.Title)
 	d.Expires = p.ExpiresMs
 	d.Meta = jsonOf(p.Metadata)
 	old := d.Snippets
@@ -442,7 +452,7 @@ func (t *trial) putDoc(name string, coll *modelColl, cond *command.Condition, p 
 				break
 			}
 		}
-		after, no := t.snippet(coll, before, s.Content, s.Vector, s.Model, p.Metric)
+		after, no := t.snippet(coll, before, s, p.Metric, retitled)
 		if no != 0 {
 			return no
 		}
@@ -453,21 +463,45 @@ func (t *trial) putDoc(name string, coll *modelColl, cond *command.Condition, p 
 }
 
 // snippet returns a snippet with new content and perhaps a vector.
-func (t *trial) snippet(coll *modelColl, before modelSnippet, content string, vector []byte, mod, metric string) (modelSnippet, command.Outcome) {
-	if o := t.vector(coll, vector, metric); o != 0 {
-		return before, o
+func (t *trial) snippet(
+	coll *modelColl, s modelSnippet, in *command.SnippetInput, metric string, retitled bool,
+) (modelSnippet, command.Outcome) {
+	if o := t.vector(coll, in.Vector, metric); o != 0 {
+		return s, o
 	}
-	if before.Content == content && len(vector) == 0 {
-		return before, 0
+	returned := s.Content == in.Content && t.isReturned(&s, in.Vector, in.Model)
+	switch {
+	case s.Content != in.Content:
+		s = modelSnippet{Number: coll.next(), Content: in.Content, Rev: t.index}
+	case retitled:
+		coll.renumber(&s)
 	}
-	after := modelSnippet{Number: before.Number, Content: content, Rev: t.index}
-	if before.Content != content {
-		after.Number = coll.next()
+	if len(in.Vector) > 0 && !returned {
+		s = modelSnippet{Number: s.Number, Content: s.Content, Vector: len(in.Vector) / 4, Model: in.Model, Rev: t.index}
 	}
-	if len(vector) > 0 {
-		after.Vector, after.Model = len(vector)/4, mod
+	return s, 0
+}
+
+// isReturned reports whether a client only writes back the embedder's vector of a snippet. In the tests, all vectors
+// of one dimension are equal.
+func (t *trial) isReturned(s *modelSnippet, vector []byte, model string) bool {
+	same := s.Vector == len(vector)/4 && (model == "" || model == s.Model)
+	return t.Level >= command.ByEmbedderLevel && s.ByEmbedder && same
+}
+
+// retitle sets a title, and reports whether the document's texts need new numbers.
+func (t *trial) retitle(d *modelDoc, title string) bool {
+	changed := d.Title != title
+	d.Title = title
+	return changed && t.Level >= storage.TitlesLevel
+}
+
+// renumber gives a text a new number. It loses a vector that the embedder will make again.
+func (c *modelColl) renumber(s *modelSnippet) {
+	if s.ByEmbedder && c.Embedder != "" || s.Number < c.Stale {
+		s.dropVector()
 	}
-	return after, 0
+	s.Number = c.next()
 }
 
 // next numbers a new text.
@@ -495,6 +529,7 @@ func (t *trial) setVectors(coll *modelColl, cond *command.Condition, p *command.
 					return o
 				}
 				s.Vector, s.Model = len(v.Vector)/4, p.Model
+				s.ByEmbedder = t.Level >= storage.TitlesLevel
 			}
 		}
 	}
@@ -605,8 +640,10 @@ func (t *trial) change(coll *modelColl, d *modelDoc, m *command.Mutation) comman
 	case *command.Mutation_DeleteDocument:
 		return deleted
 	case *command.Mutation_PatchDocument:
-		if op.PatchDocument.Title != nil {
-			d.Title = *op.PatchDocument.Title
+		if title := op.PatchDocument.Title; title != nil && t.retitle(d, *title) {
+			for i := range d.Snippets {
+				coll.renumber(&d.Snippets[i])
+			}
 		}
 		if op.PatchDocument.ExpiresMs != nil {
 			d.Expires = *op.PatchDocument.ExpiresMs
@@ -641,6 +678,10 @@ func (t *trial) change(coll *modelColl, d *modelDoc, m *command.Mutation) comman
 				return o
 			}
 			s := &d.Snippets[e.Index]
+			if t.isReturned(s, e.Vector, op.PutEmbeddings.Model) {
+				continue
+			}
+			s.ByEmbedder = false
 			s.Vector = len(e.Vector) / 4
 			s.Model = op.PutEmbeddings.Model
 			s.Rev = t.index
@@ -662,7 +703,7 @@ func (t *trial) putSnippet(coll *modelColl, d *modelDoc, p *command.PutSnippet) 
 	if i < n {
 		before, o = d.Snippets[i], updated
 	}
-	after, no := t.snippet(coll, before, p.Snippet.Content, p.Snippet.Vector, p.Snippet.Model, p.Metric)
+	after, no := t.snippet(coll, before, p.Snippet, p.Metric, false)
 	if no != 0 {
 		return no
 	}
@@ -678,7 +719,7 @@ func (t *trial) appendSnippets(coll *modelColl, d *modelDoc, p *command.AppendSn
 		return limitExceeded
 	}
 	for _, s := range p.Snippets {
-		after, no := t.snippet(coll, modelSnippet{Content: "no such content"}, s.Content, s.Vector, s.Model, p.Metric)
+		after, no := t.snippet(coll, modelSnippet{Content: "no such content"}, s, p.Metric, false)
 		if no != 0 {
 			return no
 		}
@@ -703,6 +744,7 @@ func (t *trial) patchSnippet(coll *modelColl, d *modelDoc, p *command.PatchSnipp
 	switch {
 	case newContent && len(p.Vector) == 0:
 		*s = modelSnippet{Number: coll.next(), Content: *p.Content, Rev: t.index}
+	case !newContent && t.isReturned(s, p.Vector, mod):
 	case len(p.Vector) > 0:
 		content, number := s.Content, s.Number
 		if newContent {

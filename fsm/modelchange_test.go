@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -34,9 +35,9 @@ func dropRetired() *command.Mutation {
 
 // newChangingMachine returns a machine with three texts whose vectors have dimension 2. It has begun a change to a
 // model of dimension 3, whose vectors go into space 2.
-func newChangingMachine(t *testing.T) *machine {
-	m := newMachine(t)
-	m.one(setLevel(command.GenerationsLevel))
+func newChangingMachine(t *testing.T) *machine { return beginChange(newMachine(t)) }
+
+func beginChange(m *machine) *machine {
 	m.must(putColl(&command.PutCollection{Embedder: new("old")}))
 	m.must(putDoc("d", text("zero"), text("one"), text("two")), setVectors(1, 2, 0, 1, 2))
 	m.must(modelStep(command.ModelChange_BEGIN, 7, 3))
@@ -78,7 +79,11 @@ func modelChangeEntries() (log [][]*command.Command) {
 }
 
 func TestOldVectorsServeUntilTheNewOnesAreComplete(t *testing.T) {
-	m := newChangingMachine(t)
+	testSwitchOfGenerations(t, newMachine(t))
+}
+
+func testSwitchOfGenerations(t *testing.T, m *machine) {
+	beginChange(m)
 	m.must(setIn(2, 3, 0, 1))
 	m.expect(collectionConflict, mutation(modelStep(command.ModelChange_SWITCH, 7, 3)))
 	if got := m.dimensions(); !slices.Equal(got, []int{2, 2, 2}) || m.hitsOf(2) != 3 || m.hitsOf(3) != 2 {
@@ -136,11 +141,11 @@ func TestDeletingACollectionDeletesBothGenerations(t *testing.T) {
 
 // The level rises in the middle of the change, as in an upgrade.
 func TestAClientsVectorJoinsTheGenerationThatItsModelNames(t *testing.T) {
-	m := newChangingMachine(t)
+	m := beginChange(newMachineAt(t, command.GenerationsLevel))
 	begin := modelStep(command.ModelChange_BEGIN, 8, 2)
 	begin.GetPutCollection().ModelChange.Model = "publisher/next@sha256:0123"
 	m.must(begin)
-	for _, level := range []uint32{command.GenerationsLevel, command.UnidentifiedServesLevel} {
+	for _, level := range []uint32{command.GenerationsLevel, command.UnidentifiedServesLevel, storage.NewestLevel} {
 		m.one(setLevel(level))
 		unidentifiedWaits := level < command.UnidentifiedServesLevel
 		for model, waiting := range map[string]bool{
@@ -166,13 +171,13 @@ func TestCancellingKeepsUnnamedVectorsFromBeforeAnUpgrade(t *testing.T) {
 		dimension int
 		want      []int
 	}{
-		"after the upgrade":      {command.UnidentifiedServesLevel, 2, []int{2, 0}},
-		"with another dimension": {command.UnidentifiedServesLevel, 3, []int{0, 0}},
+		"after the upgrade":      {storage.NewestLevel, 2, []int{2, 0}},
+		"in a later log":         {command.UnidentifiedServesLevel, 2, []int{2, 0}},
+		"with another dimension": {storage.NewestLevel, 3, []int{0, 0}},
 		"in an old log":          {command.GenerationsLevel, 2, []int{0, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMachine(t)
-			m.one(setLevel(command.GenerationsLevel))
+			m := newMachineAt(t, command.GenerationsLevel)
 			m.must(putDoc("earlier", embedded("zero", 2)))
 			m.must(modelStep(command.ModelChange_BEGIN, 7, uint32(test.dimension)))
 			unnamed, ofNewModel := embedded("one", test.dimension), embedded("two", test.dimension)
@@ -193,8 +198,10 @@ func TestCancellingKeepsUnnamedVectorsFromBeforeAnUpgrade(t *testing.T) {
 }
 
 func TestAClientsOldModelIsKnownWithoutARecord(t *testing.T) {
-	m := newMachine(t)
-	m.one(setLevel(command.GenerationsLevel))
+	testOldModelOfAClient(t, newMachine(t))
+}
+
+func testOldModelOfAClient(t *testing.T, m *machine) {
 	m.must(putDoc("d", embedded("before", 2)), modelStep(command.ModelChange_BEGIN, 7, 2))
 	m.must(putDoc("d", embedded("during", 2)))
 	if _, got := m.document("c", "d"); got[0].Waiting || !got[0].Embedded {
@@ -226,16 +233,26 @@ func TestRepeatingEitherEmbedderDoesNotEndAChange(t *testing.T) {
 // Random writes are interleaved with the steps of several model changes. The collection's counters must always match
 // its snippets, and a switch must lose no vector that it has promised to keep.
 func TestGenerationsSurviveRandomWrites(t *testing.T) {
+	testRandomModelWrites(t, storage.NewestLevel)
+}
+
+//test:long
+func TestGenerationsSurviveRandomWritesInAnOldLog(t *testing.T) {
+	testRandomModelWrites(t, command.GenerationsLevel)
+}
+
+// testRandomModelWrites begins at a level, and reaches the newest one halfway.
+func testRandomModelWrites(t *testing.T, level uint32) {
 	shared := sharedFor(t)
 	rapid.Check(t, func(r *rapid.T) {
 		m := machineIn(t, t.TempDir(), shared)
+		m.level = level
 		m.open()
 		defer m.close()
-		m.one(setLevel(command.GenerationsLevel))
 		m.must(putQuota(0, 1<<30), putColl(&command.PutCollection{Embedder: new("old"), Dimension: new(uint32(2))}))
 		for step := range 120 {
 			if step == 60 {
-				m.one(setLevel(command.UnidentifiedServesLevel))
+				m.one(setLevel(storage.NewestLevel))
 			}
 			before := m.collection("c")
 			for _, mu := range drawModelWrites(r, before, int64(step+1)) {

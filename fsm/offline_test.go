@@ -7,12 +7,13 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/fsm/snapshot"
+	"github.com/snipdb/snipdb/storage"
 )
 
 // logged returns a machine with its log, in which raft's no-ops are too.
 func logged(t *testing.T) (*machine, *raft.InmemStore) {
 	t.Helper()
-	m, log := newMachine(t), raft.NewInmemStore()
+	m, log := newFollower(t), raft.NewInmemStore()
 	add := func(l *raft.Log) {
 		m.index++
 		l.Index, l.Term = m.index, m.term
@@ -23,7 +24,7 @@ func logged(t *testing.T) (*machine, *raft.InmemStore) {
 	}
 	add(&raft.Log{Type: raft.LogConfiguration})
 	add(&raft.Log{Type: raft.LogNoop})
-	add(&raft.Log{Type: raft.LogCommand, Data: entryOf(t, initCluster("cluster-1"))})
+	add(&raft.Log{Type: raft.LogCommand, Data: entryOf(t, initCluster("cluster-1"), setLevel(storage.NewestLevel))})
 	for i := range rebuildSlice + 10 {
 		doc := putDoc(string(rune('a'+i%20)), embedded("a", 2), text("b"))
 		add(&raft.Log{Type: raft.LogCommand, Data: entryOf(t, keyed("k"+string(rune('a'+i)), "r", mutation(doc)))})
@@ -43,6 +44,7 @@ type rebuild struct {
 func rebuildTo(t *testing.T, m *machine, log raft.LogStore, index uint64) (r rebuild) {
 	t.Helper()
 	other := machineIn(t, t.TempDir(), m.shared)
+	other.level = firstLevel // the snapshot or the log must raise it
 	other.open()
 	defer other.close()
 	snapshots, err := snapshot.NewStore(m.snaps.Dir(), snapshot.Options{})

@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -231,19 +232,13 @@ func genCommand(t *rapid.T, last uint64, ms int64) *command.Command {
 }
 
 // genKeys turns a command into one for a collection with ids per owner. Some of its keys are for the other kind of ids.
-// It also removes the titles, because the model doesn't know that they renumber snippets at this format level.
 func genKeys(t *rapid.T, c *command.Command) {
 	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {
 		if put := m.GetPutCollection(); put != nil {
 			put.IdsPerOwner = pick(t, "ids", []*bool{nil, proto.Bool(true), proto.Bool(true), proto.Bool(false)})
 		}
-		if patch := m.GetPatchDocument(); patch != nil {
-			patch.Title = nil
-		}
 		owner := ownerOf(m.GetPutDocument().GetOwner())
-		if put := m.GetPutDocument(); put != nil {
-			put.Title = ""
-		} else if o := pick(t, "owner", []string{"", "o1", "o1", "o2"}); o != "" {
+		if o := pick(t, "owner", []string{"", "o1", "o1", "o2"}); o != "" && m.GetPutDocument() == nil {
 			owner = snippet.Owner{Type: "agent", ID: o}
 			if m.DocumentID() != "" && m.GetCondition() == nil {
 				m.Condition = &command.Condition{IfOwner: ownerMessage(owner)}
@@ -267,16 +262,16 @@ type plan struct {
 	commands [][]*command.Command // nil for Raft's own entries
 }
 
-func genPlan(t *rapid.T, tb testing.TB) plan {
+func genPlan(t *rapid.T, tb testing.TB, level uint32) plan {
 	var p plan
 	index, term, ms := uint64(1), uint64(1), t0
 	first := []*command.Command{mutation(putDoc("d1", text("x"), text("y"), text("z"))),
 		mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y")))}
-	perOwner := between(t, "ids per owner", 0, 2) == 0
+	perOwner := level >= command.DocumentKeysLevel && between(t, "ids per owner", 0, 2) == 0
 	if perOwner {
 		create := putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)})
 		first[1].GetMutation().GetPutDocument().Id = snippet.DocumentKey("d2", snippet.Owner{Type: "agent", ID: "o1"})
-		first = append([]*command.Command{setLevel(command.DocumentKeysLevel), mutation(create)}, first...)
+		first = append([]*command.Command{mutation(create)}, first...)
 	}
 	p.logs = append(p.logs, logOf(index, term, entryOf(tb, first...)))
 	p.commands = append(p.commands, first)
@@ -311,6 +306,16 @@ func genPlan(t *rapid.T, tb testing.TB) plan {
 //
 //test:long
 func TestSameLogSameState(t *testing.T) {
+	testRandomLogs(t, storage.NewestLevel)
+}
+
+//test:long
+func TestSameOldLogSameState(t *testing.T) {
+	testRandomLogs(t, firstLevel, command.DocumentKeysLevel)
+}
+
+// testRandomLogs applies each log at one of the levels.
+func testRandomLogs(t *testing.T, levels ...uint32) {
 	t.Parallel()
 	shared := sharedFor(t)
 	root, run := t.TempDir(), 0
@@ -319,18 +324,22 @@ func TestSameLogSameState(t *testing.T) {
 		run++
 		dir := filepath.Join(root, strconv.Itoa(run))
 		defer os.RemoveAll(dir)
-		p := genPlan(rt, t)
+		level := pick(rt, "level", levels)
+		p := genPlan(rt, t, level)
 		plain := machineIn(t, filepath.Join(dir, "plain"), shared)
 		plain.rules = smallRules()
+		plain.level = level
 		plain.open()
 		defer plain.close()
 		wild := &wildMachine{machine: machineIn(t, "", shared), dir: dir, rt: rt}
+		wild.level = level
 		wild.rules = smallRules()
 		wild.rules.batchBytes = pick(rt, "bytes of a commit", []int{1, 300, maxBatchBytes})
 		wild.fresh()
 		defer func() { wild.close() }()
 
 		state := newModel()
+		state.Level = level
 		results := make([][]*command.Result, len(p.logs))
 		for i, l := range p.logs {
 			answer := plain.f.Apply(l)
@@ -436,6 +445,7 @@ func (w *wildMachine) event(p plan, next int) int {
 		}
 		old := *w.machine
 		id := old.snapshot()
+		w.level = firstLevel // the snapshot must raise it
 		w.fresh()
 		err := w.receive(&old, id)
 		old.close()
@@ -532,6 +542,8 @@ func (m *model) compareColl(x *machine, c snippet.Collection) string {
 					Vector:  s.Vector.Dimension(),
 					Model:   s.Model,
 					Rev:     s.Revision,
+
+					ByEmbedder: s.ByEmbedder,
 				})
 			embedded += min(s.Vector.Dimension(), 1)
 		}

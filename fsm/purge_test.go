@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -56,7 +57,6 @@ func (m *machine) purgeResults(t *testing.T) int {
 
 func TestAPurgeClearsStoredResultsAndKeepsTheirKeys(t *testing.T) {
 	m := newMachine(t)
-	m.one(setLevel(command.PurgeLevel))
 	writes := []*command.Mutation{
 		putDoc("kept", text("a")), patchDoc("kept", "secret title", `{"a":"secret"}`),
 		patchDoc("kept", "", `{"a":null}`),
@@ -109,9 +109,8 @@ func TestAPurgeClearsStoredResultsAndKeepsTheirKeys(t *testing.T) {
 
 // purgedShards returns two shards, and an owner in the second whose document has its id in the first.
 func purgedShards(t *testing.T, level uint32) (s *shards, id string, owner *command.Owner) {
-	s = newShards(t, func(slot int) int { return slot % 2 })
+	s = newShardsAt(t, level, func(slot int) int { return slot % 2 })
 	for _, m := range s.machines {
-		m.one(setLevel(level))
 		m.must(putColl(&command.PutCollection{}))
 	}
 	id, owner = "secret", &command.Owner{Type: "agent", Id: "secret"}
@@ -132,7 +131,7 @@ func setEntry(m *machine, id string, owner *command.Owner) uint64 {
 
 // X1: a creation that was delayed across the purge can't use the deleted entry.
 func TestAPurgeDeletesOnlyFencedIDEntries(t *testing.T) {
-	s, id, owner := purgedShards(t, command.PurgeLevel)
+	s, id, owner := purgedShards(t, storage.NewestLevel)
 	index, documents := s.machines[0], s.machines[1]
 	create := func(version uint64) command.Outcome {
 		put := ownedDoc(id, owner.GetId())
@@ -177,12 +176,12 @@ func TestAPurgeDeletesOnlyFencedIDEntries(t *testing.T) {
 
 // A repeated request must reach the shard with its result, whichever format level has stored the redirect.
 func TestAPurgedRedirectLeadsToTheSameSlot(t *testing.T) {
-	for _, level := range []uint32{command.PurgeLevel - 1, command.PurgeLevel} {
+	for _, level := range []uint32{command.PurgeLevel - 1, command.PurgeLevel, storage.NewestLevel} {
 		s, id, owner := purgedShards(t, level)
 		m := s.machines[0]
 		version := setEntry(m, id, owner)
 		m.one(keyed("k", "r", mutation(deleteDoc(id))))
-		m.one(setLevel(command.PurgeLevel))
+		m.one(setLevel(storage.NewestLevel))
 		if n := m.purgeResults(t); n != 1 || strings.Contains(string(m.idempotencyRow("k")), "secret") {
 			t.Errorf("level %d: %d rows were changed: %q", level, n, m.idempotencyRow("k"))
 		}

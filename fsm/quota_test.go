@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -24,13 +25,6 @@ const (
 
 func putQuota(documents, bytes uint64) *command.Mutation {
 	return putColl(&command.PutCollection{Quota: &command.Quota{Documents: documents, Bytes: bytes}})
-}
-
-// newQuotaMachine returns a machine at command.QuotaLevel.
-func newQuotaMachine(t *testing.T) *machine {
-	m := newMachine(t)
-	m.one(setLevel(command.QuotaLevel))
-	return m
 }
 
 // expect applies a command and fails the test unless it has the outcome.
@@ -91,7 +85,7 @@ func (m *machine) usages() usages {
 func (m *machine) usageOf(owner string) snippet.Usage { return m.usages()[[2]string{"c", owner}] }
 
 func TestEveryWriteThatGrowsIsRefusedAtTheQuota(t *testing.T) {
-	m := newQuotaMachine(t)
+	m := newMachine(t)
 	m.must(putQuota(0, 10), putColl(&command.PutCollection{Embedder: proto.String("e")}))
 	revision := m.must(ownedDoc("d", "o1", text("123456789"))).GetDocument().GetRevision()
 	for _, tt := range []struct {
@@ -122,7 +116,7 @@ func TestEveryWriteThatGrowsIsRefusedAtTheQuota(t *testing.T) {
 }
 
 func TestAnOwnerBeyondItsQuotaCanShrink(t *testing.T) {
-	m := newQuotaMachine(t)
+	m := newMachine(t)
 	for _, id := range []string{"a", "b", "c", "d"} {
 		m.must(ownedDoc(id, "o1", text("xx"), text("yy")))
 	}
@@ -147,7 +141,7 @@ func TestAnOwnerBeyondItsQuotaCanShrink(t *testing.T) {
 }
 
 func TestCommandsOfOneEntryShareTheQuota(t *testing.T) {
-	m := newQuotaMachine(t)
+	m := newMachine(t)
 	m.must(putQuota(2, 0))
 	rs := m.apply(mutation(ownedDoc("a", "o1")), mutation(ownedDoc("b", "o1")),
 		keyed("k", "r", mutation(ownedDoc("c", "o1"))))
@@ -160,14 +154,21 @@ func TestCommandsOfOneEntryShareTheQuota(t *testing.T) {
 	}
 }
 
-// The documents are from below the quota's format level.
 func TestALargeOwnerIsCountedInSeveralEntries(t *testing.T) {
-	m := newMachine(t)
+	testCountingOfALargeOwner(t, newMachine(t))
+}
+
+func TestALargeOwnerFromAnOldLogIsCounted(t *testing.T) {
+	testCountingOfALargeOwner(t, newMachineAt(t, firstLevel))
+}
+
+// testCountingOfALargeOwner writes documents at the machine's level, and sets a quota at the newest.
+func testCountingOfALargeOwner(t *testing.T, m *machine) {
 	m.f.rules.maxCounted = 4
 	for i := range 9 {
 		m.must(ownedDoc(fmt.Sprint("d", i), "o1", text("x")))
 	}
-	m.one(setLevel(command.QuotaLevel))
+	m.one(setLevel(storage.NewestLevel))
 	m.expect(command.Outcome_LIMIT_EXCEEDED, batchOf(putQuota(9, 0), ownedDoc("new", "o1")))
 	m.must(putQuota(9, 0))
 	write := func() *command.Command { return keyed("k", "r", mutation(ownedDoc("new", "o1"))) }
@@ -195,7 +196,6 @@ func TestALargeOwnerIsCountedInSeveralEntries(t *testing.T) {
 
 func TestAPreparedPartReservesItsShareOfTheQuota(t *testing.T) {
 	m := newShard(t)
-	m.one(setLevel(command.QuotaLevel))
 	m.must(putQuota(3, 0), ownedDoc("a", "o1"))
 	m.expect(overQuota, prepare("t0", ownedDoc("b", "o1"), ownedDoc("c", "o1"), ownedDoc("d", "o1")))
 	m.expect(doneOutcome, prepare("t1", ownedDoc("b", "o1")))
@@ -226,7 +226,6 @@ func TestMovesIgnoreTheQuotaAndCarryTheUsage(t *testing.T) {
 	s := newShards(t, func(int) int { return 0 })
 	from, to := s.machines[0], s.machines[1]
 	for _, m := range s.machines {
-		m.one(setLevel(command.QuotaLevel))
 		m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2)}))
 	}
 	for _, id := range []string{"a", "b", "c"} {
@@ -251,13 +250,23 @@ func TestMovesIgnoreTheQuotaAndCarryTheUsage(t *testing.T) {
 }
 
 func TestAnOwnerCreatesALimitedNumberOfCollections(t *testing.T) {
-	m := newMachine(t)
+	testLimitOfCollections(t, newMachine(t))
+}
+
+// Below the level, an owner creates a collection only by writing to it, and the collection is never counted.
+func TestAnOwnersCollectionsFromAnOldLogAreNotCounted(t *testing.T) {
+	m := newMachineAt(t, command.QuotaLevel-1)
+	m.expect(command.Outcome_OUT_OF_SCOPE, scoped("o1", in("old", putColl(&command.PutCollection{}))))
+	m.expect(created, scoped("o1", in("old", putDoc("d"))))
+	m.one(setLevel(command.QuotaLevel))
+	testLimitOfCollections(t, m)
+}
+
+func testLimitOfCollections(t *testing.T, m *machine) {
 	m.f.rules.maxOwnerColls = 2
 	outOfScope, limit, created := command.Outcome_OUT_OF_SCOPE, command.Outcome_LIMIT_EXCEEDED, command.Outcome_CREATED
 	empty := func(name string) *command.Mutation { return in(name, putColl(&command.PutCollection{})) }
-	m.expect(outOfScope, scoped("o1", empty("old")))
-	m.expect(created, scoped("o1", in("old", putDoc("d"))))
-	m.one(setLevel(command.QuotaLevel))
+	m.must(in("old", ownedDoc("d", "o1"))) // not counted, because an admin or an old log has created it
 	m.expect(outOfScope, scoped("o1", in("a", putQuota(1, 0))))
 	m.expect(created, scoped("o1", empty("a")))
 	m.expect(outOfScope, scoped("o1", empty("a")))
@@ -282,7 +291,6 @@ func setDefaultQuota(documents, bytes uint64) *command.Command {
 
 func TestTheCollectionsOfOwnersGetTheDefaultQuota(t *testing.T) {
 	m := newMachine(t)
-	m.one(setLevel(command.DefaultQuotaLevel))
 	rate := &command.RateLimit{Scope: "token", Name: "*", WritesPerSecond: 1, Burst: 1}
 	m.one(setLimits(rate))
 	m.one(scoped("o1", in("earlier", putDoc("d"))))
@@ -313,7 +321,6 @@ func TestTheCollectionsOfOwnersGetTheDefaultQuota(t *testing.T) {
 
 func TestFinishKeepsThePreparedDefaultQuota(t *testing.T) {
 	m := newShards(t, func(int) int { return 0 }).machines[0]
-	m.one(setLevel(command.DefaultQuotaLevel))
 	m.one(setDefaultQuota(1, 0))
 	create := func(id string, q *command.Quota) *command.Command {
 		c := prepare(id, putColl(&command.PutCollection{DefaultQuota: q}))
@@ -329,9 +336,9 @@ func TestFinishKeepsThePreparedDefaultQuota(t *testing.T) {
 	}
 }
 
-// genQuotaPlan returns a random log in which quotas are set and removed, and owners create collections. Its first
-// entries are below the format level for that.
-func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
+// genQuotaPlan returns a random log in which quotas are set and removed, and owners create collections. It
+// reaches the level after its first documents.
+func genQuotaPlan(t *rapid.T, tb testing.TB, level uint32) plan {
 	var p plan
 	add := func(commands ...*command.Command) {
 		p.logs = append(p.logs, logOf(uint64(len(p.logs)+1), 1, entryOf(tb, commands...)))
@@ -344,7 +351,6 @@ func genQuotaPlan(t *rapid.T, tb testing.TB) plan {
 	add(mutation(ownedDoc("d1", "o1", text("x"), text("y"))))
 	add(mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y"))))
 	add(mutation(setVectors(1, 2, 0)))
-	level := pick(t, "level", []uint32{command.QuotaLevel, command.DefaultQuotaLevel, command.DefaultQuotaLevel})
 	add(setLevel(level))
 	add(quota())
 	for ms, entries := t0, between(t, "entries", 1, 60); entries > 0; entries-- {
@@ -392,6 +398,16 @@ func genByEmbedder(t *rapid.T, m *command.Mutation) {
 //
 //test:long
 func TestSameLogSameStateWithQuotas(t *testing.T) {
+	testRandomLogsWithQuotas(t, storage.NewestLevel, storage.NewestLevel)
+}
+
+//test:long
+func TestSameOldLogSameStateWithQuotas(t *testing.T) {
+	testRandomLogsWithQuotas(t, firstLevel, command.QuotaLevel, command.DefaultQuotaLevel)
+}
+
+// testRandomLogsWithQuotas begins each log at the level first, and raises it to one of the later ones.
+func testRandomLogsWithQuotas(t *testing.T, first uint32, later ...uint32) {
 	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0
 	seen := map[command.Outcome]int{}
@@ -399,10 +415,11 @@ func TestSameLogSameStateWithQuotas(t *testing.T) {
 		run++
 		dir := filepath.Join(root, strconv.Itoa(run))
 		defer os.RemoveAll(dir)
-		p := genQuotaPlan(rt, t)
+		p := genQuotaPlan(rt, t, pick(rt, "level", later))
 		plain := machineIn(t, filepath.Join(dir, "plain"), shared)
 		plain.rules = smallRules()
 		plain.rules.maxOwnerColls, plain.rules.maxCounted = 1, pick(rt, "counted rows", []int{1, 3, MaxCountedRows})
+		plain.level = first
 		plain.open()
 		defer plain.close()
 
@@ -423,6 +440,7 @@ func TestSameLogSameStateWithQuotas(t *testing.T) {
 			return
 		}
 		wild := &wildMachine{machine: machineIn(t, "", shared), dir: dir, rt: rt}
+		wild.level = first
 		wild.rules = plain.rules
 		wild.fresh()
 		defer func() { wild.close() }()

@@ -718,7 +718,6 @@ func newSearchWorld(t *testing.T, seed uint64) *searchWorld {
 			t.Errorf("%d of %d searches could not be compared", w.undecided, w.checked)
 		}
 	})
-	w.both(setLevel(storage.FormatLevel))
 	w.both(mutation(putDoc("d0", w.input())))
 	return w
 }

@@ -48,7 +48,7 @@ var goldenNames = strings.NewReplacer(
 
 // replay applies the entries of a golden file to a new state machine, and returns what the file should have.
 func replay(t *testing.T, golden string) string {
-	m := newMachine(t)
+	m := newMachineAt(t, firstLevel)
 	var b strings.Builder
 	for line := range strings.Lines(golden) {
 		var index uint64

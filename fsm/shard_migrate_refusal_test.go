@@ -34,8 +34,7 @@ func TestARefusalNamesOnlyDocumentsThatAreNotHere(t *testing.T) {
 // id, so the id isn't handed to the new shard until the expired document is deleted.
 func TestAnExpiredDocumentKeepsItsIDInALeavingSlot(t *testing.T) {
 	for _, level := range []uint32{rollbackCheckLevel - 1, storage.NewestLevel} {
-		s, old, _ := twoShards(t)
-		old.one(setLevel(level))
+		s, old, _ := twoShardsAt(t, level)
 		expiring := putDoc("d")
 		expiring.GetPutDocument().ExpiresMs = t0 + 1
 		old.must(expiring)
@@ -82,8 +81,7 @@ func TestACommitPassesOnTheRevisionOfALeavingSlot(t *testing.T) {
 // key is sent on to that shard. Lower levels keep their results and rows.
 func TestAKeyedWriteIsSentOnOnceTheIDEntryHasMoved(t *testing.T) {
 	for level, want := range map[uint32]command.Outcome{entryMovedLevel - 1: updated, storage.NewestLevel: wrongShard} {
-		s, old, _ := twoShards(t)
-		old.one(setLevel(level))
+		s, old, _ := twoShardsAt(t, level)
 		old.must(ownedDoc("d", "o"))
 		s.move, s.next[command.Slot("c", "d")] = s.version+1, 1
 		s.publishSlots()
@@ -114,8 +112,7 @@ func TestAKeyedWriteIsSentOnOnceTheIDEntryHasMoved(t *testing.T) {
 func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
 	for level, want := range map[uint32]command.Outcome{entryMovedLevel - 1: updated, storage.NewestLevel: wrongShard} {
 		for first := range 2 {
-			s, old, other := twoShards(t)
-			old.one(setLevel(level))
+			s, old, other := twoShardsAt(t, level)
 			creation := ownedDoc("d", "o")
 			docSlot := command.DocumentSlot("c", "d", ownerOf(creation.GetPutDocument().GetOwner()))
 			s.owner[docSlot], s.next[docSlot] = 1, 1
@@ -148,13 +145,13 @@ func TestAKeyedWriteToAnArrivedDocumentIsSentOn(t *testing.T) {
 // that the entry has already moved to the slot's new shard.
 func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 	for _, prepared := range []bool{false, true} {
-		s, old, _ := twoShards(t)
-		old.one(setLevel(command.VersionFloorLevel - 1)) // from then on, no shard issues such a version
+		s, old, next := twoShardsAt(t, command.VersionFloorLevel-1) // from then on, no shard issues such a version
 		move := s.version + 1
 		early := idEntryCommand("d", false)
 		early.GetSetIdEntries().GetIdEntries()[0].Above = move * command.VersionsPerMigration
 		version := old.one(early).GetItems()[0].GetIdEntries()[0].GetVersion()
 		old.one(setLevel(storage.NewestLevel))
+		next.one(setLevel(storage.NewestLevel))
 		creation := ownedDoc("d", "p")
 		creation.Place = &command.Place{Slot: uint32(command.Slot("c", "d")), FencedVersion: version}
 		if prepared {
@@ -183,8 +180,7 @@ func TestAKeyedWriteIsNotSentOnBeforeTheIDEntryHasMoved(t *testing.T) {
 
 // Finish may write an id index entry that Prepare, at a lower level, did not. It must not be redirected by it (X3).
 func TestFinishIsNotRedirectedByItsOwnIDEntry(t *testing.T) {
-	s, old, _ := twoShards(t)
-	old.one(setLevel(entryMovedLevel - 1))
+	s, old, _ := twoShardsAt(t, entryMovedLevel-1)
 	early := idEntryCommand("d", false)
 	entry := early.GetSetIdEntries().GetIdEntries()[0]
 	entry.Owner, entry.Above = nil, (s.version+1)*command.VersionsPerMigration

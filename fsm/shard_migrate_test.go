@@ -10,13 +10,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // twoShards returns two shards with collection c. The first has all slots, and a log that is much longer.
 func twoShards(t *testing.T) (s *shards, old, next *machine) {
 	t.Helper()
-	s = newShards(t, func(int) int { return 0 })
+	return twoShardsAt(t, storage.NewestLevel)
+}
+
+// twoShardsAt is twoShards for tests of replay.
+func twoShardsAt(t *testing.T, level uint32) (s *shards, old, next *machine) {
+	t.Helper()
+	s = newShardsAt(t, level, func(int) int { return 0 })
 	for _, m := range s.machines {
 		m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2), Embedder: proto.String("e")}))
 	}
@@ -44,7 +51,11 @@ func TestAMovedDocumentIsTheSame(t *testing.T) {
 	if got == nil {
 		t.Fatal("it has not moved")
 	}
-	want.Ordinal, want.SnippetsSum = got.Ordinal, got.SnippetsSum // each shard has its own
+	if got.Change.IsZero() || got.Change.Index > next.index {
+		t.Errorf("its place in the new shard's feed is %+v", got.Change)
+	}
+	want.Origin = snippet.Origin{Shard: shardName(0), Ordinal: want.Ordinal}
+	want.Ordinal, want.SnippetsSum, want.Change = got.Ordinal, got.SnippetsSum, got.Change // each shard has its own
 	for i := range wantSnippets {
 		wantSnippets[i].Number = gotSnippets[i].Number
 	}

@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // All results of an entry, including refusals, have the entry's latest proposal time, because a point-in-time restore
@@ -16,7 +15,6 @@ func TestResultsHaveTheTimeOfTheirEntry(t *testing.T) {
 		defer m.close()
 		want := int64(0)
 		if sharded {
-			m.one(setLevel(storage.ShardsLevel))
 			m.one(setSlots("b", make([]byte, 32)))
 			want = 2000
 		}

@@ -25,8 +25,14 @@ type shards struct {
 	txns          int    // how many transactions have run
 }
 
-// newShards opens two shards. owner returns the shard that has a slot.
+// newShards opens two shards at the newest format level. owner returns the shard that has a slot.
 func newShards(t *testing.T, owner func(slot int) int) *shards {
+	t.Helper()
+	return newShardsAt(t, storage.NewestLevel, owner)
+}
+
+// newShardsAt is newShards for tests of replay.
+func newShardsAt(t *testing.T, level uint32, owner func(slot int) int) *shards {
 	t.Helper()
 	s := &shards{t: t}
 	for slot := range s.owner {
@@ -34,9 +40,7 @@ func newShards(t *testing.T, owner func(slot int) int) *shards {
 	}
 	s.next = s.owner
 	for range 2 {
-		m := newMachine(t)
-		m.one(setLevel(storage.IDReassignmentLevel))
-		s.machines = append(s.machines, m)
+		s.machines = append(s.machines, newMachineAt(t, level))
 	}
 	s.publishSlots()
 	return s

@@ -10,16 +10,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 )
 
 // newShard opens the only shard of a cluster, so it has all slots.
 func newShard(t *testing.T) *machine {
 	t.Helper()
-	m := machineIn(t, t.TempDir(), sharedFor(t))
-	m.open()
-	t.Cleanup(m.close)
-	m.one(setLevel(storage.IDReassignmentLevel))
+	m := newMachine(t)
 	m.one(setSlots("s0", slices.Repeat([]byte{0xff}, 32)))
 	m.must(putColl(&command.PutCollection{Dimension: proto.Uint32(2)}))
 	return m

@@ -50,7 +50,7 @@ func TestSnapshotIsRestored(t *testing.T) {
 	m.index = at + 1
 	m.must(putDoc("later"))
 
-	follower := newMachine(t)
+	follower := newFollower(t)
 	waited := make(chan error, 1)
 	go func() { waited <- follower.f.WaitApplied(context.Background(), at+2) }()
 	must(t, follower.receive(m, m.snapshot()))
@@ -125,7 +125,7 @@ func TestRestoredStateHasTheIndexOfTheSnapshot(t *testing.T) {
 	must(t, err)
 	defer snap.Release()
 	id := m.persist(snap, at+3, 2)
-	other := newMachine(t)
+	other := newFollower(t)
 	must(t, other.receive(m, id))
 	other.restart()
 	if i, term := other.f.Applied(); i != at+3 || term != 2 || other.dump() != m.dump() {
@@ -196,12 +196,7 @@ func TestFailedRestoreLeavesTheOldState(t *testing.T) {
 func TestSnapshotOfANewerReleaseStopsTheProcess(t *testing.T) {
 	newer := newMachine(t)
 	newer.one(initCluster("cluster-1"))
-	db, release := newer.store.DB()
-	defer release()
-	b := db.NewBatch()
-	defer b.Destroy()
-	b.SetLevel(storage.NewestLevel+1, "v9.8.7")
-	must(t, db.Commit(b, db.Position()))
+	newer.storeLevel(storage.NewestLevel + 1)
 	m := newMachine(t)
 	before := m.dump()
 	err := m.receive(newer, newer.snapshot())

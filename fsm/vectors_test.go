@@ -48,7 +48,6 @@ func TestVectorsAreStoredForTextsThatStillNeedThem(t *testing.T) {
 
 func TestAVectorOfComposedTextReplacesOnlyAnOutdatedOne(t *testing.T) {
 	m := newMachine(t)
-	m.one(setLevel(command.ComposedLevel))
 	m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
 	before := m.must(ownedDoc("d", "o1", text("outdated"), embedded("a client's", 2), text("pending")))
 	m.must(setVectors(1, 2, 0))
@@ -131,7 +130,10 @@ func TestReembeddingDropsOldVectorsOnly(t *testing.T) {
 
 // Texts are indexed and embedded with the title of their document.
 func TestANewTitleReindexesAndReembeds(t *testing.T) {
-	m := newMachine(t)
+	testNewTitle(t, newMachine(t))
+}
+
+func testNewTitle(t *testing.T, m *machine) {
 	finds := func(word string) int {
 		t.Helper()
 		got, _ := m.search(&searchFor{Search: snippet.Search{Text: word}})
@@ -163,7 +165,6 @@ func TestANewTitleReindexesAndReembeds(t *testing.T) {
 		put.GetPutDocument().Title = title
 		m.must(put)
 	}
-	m.apply(setLevel(storage.TitlesLevel))
 	m.must(putColl(&command.PutCollection{Embedder: proto.String("local")}))
 	retitled("first", text("zero"), embedded("one", 2), text("two"))
 	m.must(setVectors(1, 2, 0))
@@ -191,7 +192,6 @@ func TestANewTitleReindexesAndReembeds(t *testing.T) {
 // can't stall other writes.
 func TestNewTitlesAreWork(t *testing.T) {
 	m := newMachine(t)
-	m.apply(setLevel(storage.TitlesLevel))
 	for _, id := range []string{"a", "b"} {
 		large := putDoc(id)
 		for range snippet.MaxSnippets {
@@ -208,7 +208,7 @@ func TestNewTitlesAreWork(t *testing.T) {
 
 // Below TitlesLevel, other nodes may run a release that leaves the texts alone.
 func TestNewTitlesAreIndexedWhenAllNodesCan(t *testing.T) {
-	m := newMachine(t)
+	m := newMachineAt(t, storage.TitlesLevel-1)
 	finds := func(word string) int {
 		got, _ := m.search(&searchFor{Search: snippet.Search{Text: word}})
 		return len(got.Hits)
@@ -274,7 +274,6 @@ func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m := newMachine(t)
-			m.one(setLevel(command.ByEmbedderLevel))
 			m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
 			m.must(ownedDoc("d", "o1", text("x")))
 			m.must(setVectors(1, 2, 0))
@@ -297,7 +296,6 @@ func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
 
 func TestAnImportedVectorNamesTheModelOfItsCollection(t *testing.T) {
 	m := newMachine(t)
-	m.one(setLevel(command.ByEmbedderLevel))
 	m.must(putDoc("own", embedded("x", 2)))
 	m.must(putDoc("imported", returned("x", new(true))))
 	if got := m.collection("c").Model; got != "made" {
