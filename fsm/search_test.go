@@ -430,6 +430,14 @@ func (q *searchFor) similar(e *expected) bool {
 	return q.MinSimilarity == nil || math.IsNaN(e.similarity) || e.similarity >= *q.MinSimilarity
 }
 
+// meetsOperators reports whether a snippet has all that the query requires, and nothing that it excludes.
+func (q *searchFor) meetsOperators(s storedSnippet) bool {
+	return !slices.ContainsFunc(q.clauses, func(c clause) bool {
+		occurs := c.count(s.words)+c.count(s.title) > 0
+		return c.must && !occurs || c.not && occurs
+	})
+}
+
 // bruteForce searches by reading everything.
 func bruteForce(all []storedSnippet, q *searchFor) []expected {
 	var scope []storedSnippet
@@ -451,6 +459,9 @@ func bruteForce(all []storedSnippet, q *searchFor) []expected {
 		}
 		if len(q.Vector) > 0 && len(s.v) > 0 {
 			e.similarity = cosine(s.v, q.Vector)
+		}
+		if q.Mode == snippet.Hybrid && !q.meetsOperators(s) {
+			continue
 		}
 		if (q.Mode == snippet.Hybrid || q.similar(&e)) && q.Filter.Matches(s.doc.Metadata) {
 			found = append(found, e)
@@ -552,6 +563,9 @@ func (w *searchWorld) query() *searchFor {
 		c.not = c.not && !c.must
 		q.Text += c.String() + " "
 		add := []clause{c}
+		if c.String() == "-a" { // it names an option, as in "ls -a", so it is searched for with and without its sign
+			add = []clause{{words: []string{"a"}}, {words: []string{"-a"}}}
+		}
 		if len(c.words) > 1 && !c.must && !c.not {
 			for _, word := range c.words {
 				add = append(add, clause{words: []string{word}})
