@@ -477,7 +477,10 @@ func (t *trial) snippet(
 		coll.renumber(&s)
 	}
 	if len(in.Vector) > 0 && !returned {
-		s = modelSnippet{Number: s.Number, Content: s.Content, Vector: len(in.Vector) / 4, Model: in.Model, Rev: t.index}
+		s.Vector = len(in.Vector) / 4
+		s.Model = in.Model
+		s.ByEmbedder = false
+		s.Rev = t.index
 	}
 	return s, 0
 }

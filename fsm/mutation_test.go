@@ -197,7 +197,7 @@ func TestMutations(t *testing.T) {
 			{in("c3", putColl(&command.PutCollection{})), limitExceeded, ""},
 			{in("c2", deleteColl()), deleted, ""},
 			{in("c3", putDoc("d")), created, ""},
-			{patchDoc("d", "", `{"k":"`+strings.Repeat("x", snippet.MaxMetadataBytes)+`"}`), invalidOutcome, "1048576 bytes"},
+			{patchDoc("d", "", objectOfSize("k", snippet.MaxMetadataBytes+1)), invalidOutcome, "1048576 bytes"},
 			{patchDoc("d", strings.Repeat("x", snippet.MaxTitleBytes+1), ""), invalidOutcome, "title"},
 			{patchDoc("d", "", `not JSON`), invalidOutcome, "metadata patch"},
 		}},
