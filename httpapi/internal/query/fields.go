@@ -66,8 +66,8 @@ func CheckBuiltInFields(ctx context.Context, v View, coll *snippet.Collection, q
 			return err
 		}
 		if !found {
-			return apierr.Param(wire.ParamFilter, "names the metadata field %.100q, which no document has, "+
-				"so nothing was changed; %s", field, adviceFor(field))
+			return apierr.Param(wire.ParamFilter, "names the metadata field %.100q, which no document has "+
+				"among the request's owners, so nothing was changed; %s", field, adviceFor(field))
 		}
 	}
 	return nil
