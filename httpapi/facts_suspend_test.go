@@ -122,9 +122,13 @@ func TestTheHomeReturnsHoweverTheTripWasStored(t *testing.T) {
 		"replaced first":         {move, trip},
 		"overwritten":            {overwrite, overwrite},
 		"overwritten twice":      {`{"id":"home","text":"Pisa","days":9}`, overwrite},
-		"replaced by its id":     {`{"id":"home","text":"Rome","days":7,"replaces":["home"]}`},
-		"patched and shortened":  {move, patch, `{"id":"rome","text":"Rome","days":7}`},
-		"patched and replaced":   {move, patch, `{"text":"Pisa","days":7,"replaces":["rome"]}`},
+		"overwritten as it waits": {
+			`{"id":"pisa","text":"Pisa","days":9,"replaces":["home"]}`,
+			`{"id":"home","text":"Rome","days":7,"replaces":["pisa"]}`,
+		},
+		"replaced by its id":    {`{"id":"home","text":"Rome","days":7,"replaces":["home"]}`},
+		"patched and shortened": {move, patch, `{"id":"rome","text":"Rome","days":7}`},
+		"patched and replaced":  {move, patch, `{"text":"Pisa","days":7,"replaces":["rome"]}`},
 	} {
 		for _, kind := range []string{"fact", "document"} {
 			t.Run(name+"/"+kind, func(t *testing.T) {

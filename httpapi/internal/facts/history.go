@@ -195,7 +195,7 @@ type replacement struct {
 func (r *rememberCall) sortOut(
 	ctx context.Context, v *version, replaced []document, out *wire.RememberResult,
 ) (rep replacement, _ error) {
-	rep.copied = v.suspendsStored() && !r.keepsText(v)
+	rep.copied = r.suspendsStored(v) && !r.keepsText(v)
 	for _, old := range replaced {
 		if old.ID == v.id {
 			rep.copied = !r.keepsText(v)
@@ -324,7 +324,7 @@ func (r *rememberCall) copyToHistory(
 		return nil, nil, false, err
 	}
 	id := uuid.NewString()
-	suspended := v.suspendsStored()
+	suspended := r.suspendsStored(v)
 	shortened = !suspended && outlives(old.ExpiresAt, v.expires)
 	expiry := old.ExpiresAt
 	if shortened {

@@ -43,10 +43,16 @@ func (v *version) suspends(old *document) bool {
 	return v.expires != nil && old.remembered && old.ExpiresAt == nil
 }
 
-// suspendsStored reports whether v, if it overwrites another text, suspends a copy of that text.
-func (v *version) suspendsStored() bool {
+// suspendsStored reports whether v, if it overwrites another text, suspends a copy of that text. It does if
+// that text is permanent, and is current or would have returned.
+func (r *rememberCall) suspendsStored(v *version) bool {
 	old := v.stored
-	return v.expires != nil && old != nil && old.ExpiresAt == nil && (!old.former || old.isSuspended())
+	if v.expires == nil || old == nil || old.ExpiresAt != nil {
+		return false
+	}
+	successor := r.m.loaded[keyOf(old.link, old.Owner)] // describe has followed the link
+	waitsForExpiry := old.needsSuccessor && successor != nil && successor.ExpiresAt != nil
+	return !old.former || old.isSuspended() || waitsForExpiry
 }
 
 // replacedForGood returns the permanent facts that v, or a memory whose history v takes over, has replaced before it
