@@ -33,6 +33,7 @@ func newRouter(tb testing.TB, o Options) (*backend, *Server) {
 // ask sends a request to the router; headers come in pairs.
 func (s *Server) ask(method, path string, body []byte, headers ...string) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, path, bytes.NewReader(body))
+	r.Host = "localhost" // a node without tokens refuses httptest's example.com
 	for i := 0; i+1 < len(headers); i += 2 {
 		r.Header.Set(headers[i], headers[i+1])
 	}
@@ -197,7 +198,7 @@ func FuzzImportLines(f *testing.F) {
 	f.Add([]byte("{\"id\":\"a\"}\n\n{\"id\":\"a\",\"content\":\"x\"}\r\nx"))
 	_, s := newRouter(f, Options{})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		req := httptest.NewRequest("POST", "/v1/collections/c/import", io.NopCloser(bytes.NewReader(body)))
+		req := httptest.NewRequest("POST", "http://localhost/v1/collections/c/import", io.NopCloser(bytes.NewReader(body)))
 		req.Header.Set("Content-Type", wire.TypeNDJSON)
 		req.ProtoMajor = 2 // for HTTP/1, the server would enable full duplex, which the recorder does not support
 		w := httptest.NewRecorder()
