@@ -17,7 +17,7 @@ type RememberInput struct {
 	// Owner is the owner of the new fact and of the replaced facts. With a token for one owner, it defaults to that
 	// owner. A node refuses null together with replaces.
 	Owner OwnerCondition `json:"owner,omitempty"`
-	Title string `json:"title,omitempty"`
+	Title string         `json:"title,omitempty"`
 	// Tags are added to the metadata field tags.
 	Tags     []string        `json:"tags,omitempty"`
 	Metadata json.RawMessage `json:"metadata,omitempty"`
