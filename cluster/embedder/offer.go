@@ -16,8 +16,8 @@ import (
 
 // This file embeds the texts of clients, for applications that store the vectors themselves.
 
-// Offered returns the embedder that a client means by one of OfferedNames, and the length of its vectors. A model server
-// may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
+// Offered returns the embedder that a client means by one of OfferedNames, and the length of its vectors. A model
+// server may cost money, so it is offered only with Options.Offer. The error is meant to be shown to clients.
 func (e *Embedders) Offered(requested string) (name string, dimensions int, err error) {
 	offers := e.offers()
 	if m := offers[requested]; m != nil {

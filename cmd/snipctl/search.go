@@ -314,7 +314,8 @@ func needsOwners(
 	ctx context.Context, cl *client.Client, collection string, in *wire.SearchInput, found *wire.SearchResult,
 	opts []client.ReadOption,
 ) bool {
-	if len(in.Owners.Items()) == 1 || !slices.ContainsFunc(found.Hits, func(hit wire.Hit) bool { return hit.Owner != nil }) {
+	hasOwner := func(hit wire.Hit) bool { return hit.Owner != nil }
+	if len(in.Owners.Items()) == 1 || !slices.ContainsFunc(found.Hits, hasOwner) {
 		return false
 	}
 	if len(found.MissingShards) > 0 { // the collection's settings can't be read

@@ -38,7 +38,8 @@ func archiveRevocations(t *testing.T, dir string, indexes ...uint64) *backup.Sto
 		record, err := log.Record(index)
 		must(err)
 		must(log.Close())
-		_, err = store.AppendLog(t.Context(), "c", &backup.Segment{First: index, Records: [][]byte{record}, Clock: time.Now()})
+		segment := &backup.Segment{First: index, Records: [][]byte{record}, Clock: time.Now()}
+		_, err = store.AppendLog(t.Context(), "c", segment)
 		must(err)
 	}
 	return store

@@ -189,7 +189,7 @@ func TestOtherOwnersAreReadWhileAShardHasNoMajority(t *testing.T) {
 			continue // b has got the lower half of the slots
 		}
 		served++
-		found, _, err := cl.Search(t.Context(), "e2e", wire.SearchInput{Text: "word", Owners: client.Only([]wire.Owner{owner})})
+		found, _, err := cl.Search(t.Context(), "e2e", wire.SearchInput{Text: "word"}, client.OwnedBy(&owner))
 		if err != nil || len(found.Hits) != 1 {
 			t.Errorf("owner %d: %+v, %v", i, found, err)
 		}

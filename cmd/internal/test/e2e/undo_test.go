@@ -157,7 +157,8 @@ func TestTheScheduleKeepsAManualBackup(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
 	config := filepath.Join(t.TempDir(), "snipdb.yaml")
-	if err := os.WriteFile(config, []byte("backup: {to: 'file://"+store+"', every: 4s, log_every: 1s}\n"), 0o600); err != nil {
+	schedule := "backup: {to: 'file://" + store + "', every: 4s, log_every: 1s}\n"
+	if err := os.WriteFile(config, []byte(schedule), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	nodes := []*proctest.Node{startNodeOf(t, "n1", "default", "", "--config", config)}
