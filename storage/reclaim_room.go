@@ -69,11 +69,6 @@ func (db *DB) hasRoomForSegment(bytes uint64, freesSpace bool) bool {
 	return copies*int64(bytes) <= db.roomAbove(floor)
 }
 
-// hasRoomToCompact reports whether native.compactRange would stay above usualFloor.
-func (db *DB) hasRoomToCompact(cf int, r keyRange) bool {
-	return db.rangeInput(cf, r) <= db.roomAbove(db.usualFloor())
-}
-
 // compactAbove runs manual compactions, and cancels them when the free space falls to floor or ctx ends.
 func (db *DB) compactAbove(ctx context.Context, floor int64, compact func() error) error {
 	var reason error

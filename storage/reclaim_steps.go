@@ -157,42 +157,15 @@ func (db *DB) backlog(cf int) uint64 {
 	return sum
 }
 
-// filledLevels returns the table files of a column family by level, without the empty levels.
-func (db *DB) filledLevels(cf int) [][]grocksdb.LiveFileMetadata {
+// largestStep returns the input of the largest step that a family's compaction can't divide. No step writes more.
+func (db *DB) largestStep(cf int) (largest int64) {
 	levels := make([][]grocksdb.LiveFileMetadata, Levels)
 	for _, f := range db.n.db.GetLiveFilesMetaData() {
 		if familyOf(&f) == cf {
 			levels[f.Level] = append(levels[f.Level], f)
 		}
 	}
-	return slices.DeleteFunc(levels, func(files []grocksdb.LiveFileMetadata) bool { return len(files) == 0 })
-}
-
-// rangeInput estimates the input of all steps that compact a range of keys, including both ends. They write no more.
-func (db *DB) rangeInput(cf int, r keyRange) int64 {
-	isOutside := func(f grocksdb.LiveFileMetadata) bool {
-		return bytes.Compare(f.LargestKey, r.lo) < 0 || len(r.hi) > 0 && bytes.Compare(f.SmallestKey, r.hi) > 0
-	}
-	sum := int64(db.familyProperty(cf, "cur-size-all-mem-tables"))
-	levels := db.filledLevels(cf)
-	for i, files := range levels {
-		if files[0].Level > 0 { // the files of level 0 overlap, so they go together
-			files = slices.DeleteFunc(files, isOutside)
-		}
-		var next []grocksdb.LiveFileMetadata
-		if i+1 < len(levels) {
-			next = levels[i+1]
-		}
-		if len(files) > 0 {
-			sum += stepBytes(files, next)
-		}
-	}
-	return sum
-}
-
-// largestStep returns the input of the largest step that a family's compaction can't divide. No step writes more.
-func (db *DB) largestStep(cf int) (largest int64) {
-	levels := db.filledLevels(cf)
+	levels = slices.DeleteFunc(levels, func(files []grocksdb.LiveFileMetadata) bool { return len(files) == 0 })
 	for i, files := range levels {
 		var next []grocksdb.LiveFileMetadata
 		if i+1 < len(levels) {

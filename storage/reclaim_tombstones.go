@@ -193,6 +193,11 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 	if err := db.flushRangeDeletions(ctx); err != nil {
 		return err
 	}
+	// The Raft snapshot keeps the files that a compaction replaces. On a disk that is nearly low, only Reclaim
+	// compacts, after which the node replaces the snapshot.
+	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare < 0 {
+		return err
+	}
 	err := db.compactAbove(ctx, db.usualFloor(), func() error {
 		for cf := range familyCount {
 			if err := db.compactSuspects(ctx, cf); err != nil {
@@ -208,7 +213,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 }
 
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
-// manyTombstones together and there is room.
+// manyTombstones together.
 func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 	var previous probedRange // the range that was probed forward from the previous suspect
 	for _, suspect := range db.n.suspects.take(cf) {
@@ -224,9 +229,8 @@ func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 		}
 		after := probedRange{keyRange: keyRange{lo: []byte(suspect)}}
 		after.hi, after.tombstones, err = db.n.probe(cf, after.keyRange, 0)
-		both := keyRange{lo: before.lo, hi: after.hi}
-		if err == nil && before.tombstones+after.tombstones >= manyTombstones && db.hasRoomToCompact(cf, both) {
-			err = db.n.compactRange(cf, both)
+		if err == nil && before.tombstones+after.tombstones >= manyTombstones {
+			err = db.n.compactRange(cf, keyRange{lo: before.lo, hi: after.hi})
 			after.tombstones = 0
 		}
 		if err != nil || after.hi == nil { // the probe has reached the end of the family

@@ -63,7 +63,7 @@ func (db *DB) compactDropped(ctx context.Context) error {
 			span.hi = r.Limit
 		}
 	}
-	if waste <= db.fileBytes(cfWords)/droppedShare || ctx.Err() != nil || !db.hasRoomToCompact(cfWords, span) {
+	if waste <= db.fileBytes(cfWords)/droppedShare || ctx.Err() != nil {
 		db.n.suspects.keepDropped(inFiles)
 		return nil
 	}
