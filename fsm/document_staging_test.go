@@ -142,13 +142,14 @@ func TestARefusedStagedPutKeepsTheStoredVersion(t *testing.T) {
 func TestChunksExpire(t *testing.T) {
 	m := newMachine(t)
 	m.apply(stageChunk(1, 0, text("abandoned")), stageChunk(2, 0, text("slow")))
+	m.one(at(t0+MaxTickGapMs, tick()))
 	m.apply(at(t0+StagingRetentionMs-1, tick()), stageChunk(2, 1, text("but alive")))
 	m.one(at(t0+StagingRetentionMs, tick()))
 	m.expect(needsChunks, mutation(fromChunks(1, 1, putDoc("d"))))
 	if chunks, _ := m.stagingRows(); chunks != 2 {
 		t.Errorf("%d chunks are left, want the two of the second document", chunks)
 	}
-	m.one(at(t0+2*StagingRetentionMs, tick()))
+	m.apply(at(t0+StagingRetentionMs+MaxTickGapMs, tick()), at(t0+2*StagingRetentionMs, tick()))
 	if chunks, area := m.stagingRows(); chunks != 0 || area {
 		t.Errorf("%d chunks are left, and the staging area's row: %t", chunks, area)
 	}

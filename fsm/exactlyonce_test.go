@@ -157,13 +157,15 @@ func TestExpiryByTheReplicatedClock(t *testing.T) {
 		return m.apply(at(ms, tick()), at(ms, keyed("k", "r", mutation(putDoc("d")))))[1]
 	}
 	put(t0)
-	if r := put(t0 + 999); !r.GetReplayed() {
+	const end = t0 + MaxTickGapMs + 1000
+	put(t0 + MaxTickGapMs)
+	if r := put(end - 1); !r.GetReplayed() {
 		t.Errorf("within the retention: %s", show(r))
 	}
-	if r := put(t0 + 1000); !r.GetReplayed() { // rows are removed at the end of an entry
+	if r := put(end); !r.GetReplayed() { // rows are removed at the end of an entry
 		t.Errorf("in the entry that ends the retention: %s", show(r))
 	}
-	if r := put(t0 + 1000); r.GetReplayed() || r.GetOutcome() != updated {
+	if r := put(end); r.GetReplayed() || r.GetOutcome() != updated {
 		t.Errorf("after the retention: %s", show(r))
 	}
 }
@@ -183,11 +185,12 @@ func TestEachCommandRemovesFewExpiredRows(t *testing.T) {
 		return n
 	}
 	m.f.rules.maxRows = 4
-	m.one(tick())
+	other := mutation(deleteDoc("nothing"))
+	m.one(other)
 	if n := count(); n != rows-ExpirePerCommand {
 		t.Errorf("%d rows after one command, want %d", n, rows-ExpirePerCommand)
 	}
-	m.apply(tick(), tick())
+	m.apply(other, other)
 	if n := count(); n != 4 {
 		t.Errorf("%d rows, want the newest 4", n)
 	}
@@ -203,44 +206,15 @@ func TestWrongClockOfALeaderExpiresNoRecentKey(t *testing.T) {
 	m := newMachine(t)
 	const ahead = t0 + 30*IdempotencyRetentionMs
 	m.one(at(t0, keyed("k", "r", mutation(putDoc("d")))))
-	for range 2 * IdempotencyRetentionMs / MaxClockJumpMs {
+	for range 2 * IdempotencyRetentionMs / MaxTickGapMs {
 		m.one(at(ahead, mutation(deleteDoc("nothing"))))
 	}
-	for range 30 {
+	for range 400 {
 		m.one(at(ahead, tick()))
 	}
 	if r := m.one(at(ahead, keyed("k", "r", mutation(putDoc("d"))))); !r.GetReplayed() {
 		t.Errorf("the write was applied again: %s; the clock is %v ahead",
 			show(r), time.Duration(m.f.ClockMs()-t0)*time.Millisecond)
-	}
-}
-
-func TestReplicatedClock(t *testing.T) {
-	const jump = int64(MaxClockJumpMs)
-	for _, tt := range []struct {
-		name                  string
-		clock, proposed, want int64
-	}{
-		{"it takes the first value", 0, t0, t0},
-		{"it takes no value before 1970", 0, -5, 0},
-		{"it moves on", t0, t0 + 10, t0 + 10},
-		{"it never goes back", t0, t0 - 10, t0},
-		{"it jumps as far as allowed", t0, t0 + jump, t0 + jump},
-		{"it jumps no further", t0, t0 + jump + 1, t0 + jump},
-		{"it doesn't overflow", t0, 1 << 62, t0 + jump},
-	} {
-		if got := advance(tt.clock, tt.proposed); got != tt.want {
-			t.Errorf("%s: got %d, want %d", tt.name, got, tt.want)
-		}
-	}
-	m := newMachine(t)
-	m.apply(at(t0, tick()), at(t0+jump*10, tick()), at(t0, mutation(deleteDoc("nothing"))))
-	if got := m.f.ClockMs(); got != t0+jump {
-		t.Errorf("clock %d", got)
-	}
-	m.restart()
-	if got := m.f.ClockMs(); got != t0+jump {
-		t.Errorf("clock after a restart %d", got)
 	}
 }
 

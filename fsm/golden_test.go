@@ -186,6 +186,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 
 		"golden-v12-floor.txt":    versionFloorEntries(),
 		"golden-v12-metadata.txt": largeMetadataEntries(),
+
+		"golden-v13-clock.txt": clockEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

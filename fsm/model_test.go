@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -23,6 +24,7 @@ type model struct {
 	Colls    map[string]*modelColl
 	NextID   int
 	Clock    int64
+	TickMs   int64
 	Keys     map[string]*modelRow
 	Queue    []string // keys, oldest first
 	Cluster  string
@@ -110,6 +112,11 @@ func (m *model) apply(index, term uint64, r rules, commands []*command.Command) 
 		case m.Clock == 0:
 			m.Clock = max(0, c.ProposedMs)
 		case c.GetTick() == nil:
+		case m.Level >= command.RunningClockLevel:
+			if gap := c.ProposedMs - cmp.Or(m.TickMs, m.Clock); gap > 0 {
+				m.Clock += min(gap, MaxTickGapMs)
+			}
+			m.TickMs = c.ProposedMs
 		case c.ProposedMs > m.Clock+MaxClockJumpMs:
 			m.Clock += MaxClockJumpMs
 		case c.ProposedMs > m.Clock:
@@ -142,11 +149,19 @@ func (m *model) apply(index, term uint64, r rules, commands []*command.Command) 
 		}
 		if idem != nil && outcome != writeConflict && outcome != metricConflict && outcome != idsConflict {
 			m.Keys[idem.Key] = &modelRow{fmt.Sprintf("%x", idem.RequestHash), outcome, index, m.Clock + r.retentionMs}
+			if m.Level >= command.RunningClockLevel {
+				m.Keys[idem.Key].Expires += MaxTickGapMs
+			}
 			m.Queue = append(m.Queue, idem.Key)
 		}
 		out = append(out, modelOutcome{outcome, false, index})
 	}
-	for range ExpirePerCommand * len(commands) {
+	atMost := ExpirePerCommand * len(commands)
+	ticked := slices.ContainsFunc(commands, func(c *command.Command) bool { return c.GetTick() != nil })
+	if ticked && m.Level >= command.RunningClockLevel {
+		atMost += ExpirePerTick
+	}
+	for range atMost {
 		if len(m.Queue) == 0 || m.Keys[m.Queue[0]].Expires > m.Clock && int64(len(m.Queue)) <= r.maxRows {
 			break
 		}

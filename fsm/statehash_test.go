@@ -22,7 +22,7 @@ func TestTickRecordsTheHashOfTheState(t *testing.T) {
 	if len(ticks) != 0 {
 		t.Fatalf("recorded without a tick: %v", ticks)
 	}
-	m.apply(at(t0+5000, tick())) // the clock moves, and both keys expire
+	m.apply(at(t0+MaxTickGapMs, tick()), at(t0+MaxTickGapMs+5000, tick())) // the clock moves, and both keys expire
 	now, ticks := m.verified()
 	if m.idempotencyRow("k1") != nil || now.Sum == before.Sum {
 		t.Fatal("nothing has expired")

@@ -4,7 +4,7 @@
 //	data/<SHA-256>-<time>               the files of all backups, with the start time of the backup that wrote each
 //	backups/<cluster>/<id>              a Manifest for each backup
 //	backups/<cluster>/<id>.pruned-<time> marks the backup as pruned
-//	log/<cluster>/<first>-<last>-<ms>   a Segment of the log, with the replicated clock at its end
+//	log/<cluster>/<first>-<last>-<ms>   a Segment of the log, with the time up to which it is complete
 //	thinned/<cluster>/<index>           says that Prune has left gaps in the log up to this entry
 //
 // Each shard is backed up as if it were a cluster of its own. Its manifests name the other shards (see Shard).

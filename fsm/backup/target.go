@@ -173,7 +173,7 @@ func (b *Backup) Until() (time.Time, uint64) {
 		return b.Taken, b.Index
 	}
 	last := b.Log[len(b.Log)-1]
-	if last.Clock.Before(b.Taken) { // the replicated clock moves every few seconds
+	if last.Clock.Before(b.Taken) {
 		return b.Taken, last.Last
 	}
 	return last.Clock, last.Last

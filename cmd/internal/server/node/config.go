@@ -20,6 +20,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -383,6 +384,9 @@ func (c *Config) validateNumbers() []error {
 		if setting.value < minTimeout {
 			errs = append(errs, fmt.Errorf("%s is %v; it must be at least %v", setting.flag, setting.value, minTimeout))
 		}
+	}
+	if most := fsm.MaxTickGapMs * time.Millisecond; c.TickInterval > most { // the replicated clock would run slow
+		errs = append(errs, fmt.Errorf("--tick-interval is %v; it must be at most %v", c.TickInterval, most))
 	}
 	if c.ElectionTimeout < c.HeartbeatTimeout {
 		errs = append(errs, fmt.Errorf("--election-timeout is %v; it must be at least --heartbeat-timeout, %v",

@@ -96,6 +96,7 @@ func TestInvalidSettings(t *testing.T) {
 		{"too many new nodes", "", nil, []string{"--bootstrap-expect", "16", "--join", "http://a:1"}, "0 to 15"},
 		{"API address without a host", "", nil, []string{"--insecure", "--http-addr", ":8001"}, "--http-advertise"},
 		{"election timeout below the heartbeat", "", nil, []string{"--heartbeat-timeout", "3s"}, "--election-timeout"},
+		{"ticks too rare for the replicated clock", "", nil, []string{"--tick-interval", "61s"}, "at most 1m0s"},
 		{"three nodes and no join address", "", nil, []string{"--bootstrap-expect", "3"}, "--join"},
 		{"a learner without a cluster", "", nil, []string{"--learner"}, "--join"},
 		{"a learner that bootstraps", "", nil, []string{"--learner", "--join", "http://a:1", "--bootstrap-expect", "3"}, "can't form a cluster"},

@@ -174,7 +174,7 @@ func (r *Run) jumpClocks(p Planned) {
 }
 
 // burst sends small commands as fast as possible: deletions of documents that do
-// not exist. Each command moves the replicated clock.
+// not exist. None of them may move the replicated clock.
 func (r *Run) burst(d time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()

@@ -63,7 +63,7 @@ var mutants = []mutant{
 		edits: []edit{
 			before("fsm/exactlyonce.go", "return r, e.b.PutIdempotency(", `
 				reached()
-				expires := e.sys.clockMs+e.f.rules.retentionMs
+				expires := e.keyExpiryMs()
 				index := e.at.Index
 				heldBack = append(heldBack, func(p *pending) error {
 					return p.b.PutIdempotency(key, expires, index, seq, stored)
