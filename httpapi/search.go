@@ -121,11 +121,13 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 	out.MissingShards = r.MissingShards
 	for i := range r.Hits {
 		h := &r.Hits[i]
+		lines := snippet.LinesOf(h.Document.Metadata, h.Document.SnippetCount)
 		out.Hits[i] = wire.Hit{
 			ID:           h.Document.Key().ID(),
 			Index:        h.Index,
 			Page:         h.Place.Page,
 			Slide:        h.Place.Slide,
+			Line:         lines.At(h.Index),
 			Score:        h.Score,
 			Similarity:   h.Similarity,
 			TextScore:    h.TextScore,
@@ -140,8 +142,8 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 			UpdatedAt:    jsonbody.Time(h.Document.UpdatedMs),
 			ExpiresAt:    optionalTime(h.Document.ExpiresMs),
 			Revision:     h.Document.Revision,
-			Before:       renderNeighbors(h.Before),
-			After:        renderNeighbors(h.After),
+			Before:       renderNeighbors(h.Before, lines),
+			After:        renderNeighbors(h.After, lines),
 		}
 		if h.Relevance != nil {
 			out.Hits[i].Relevance = *h.Relevance
@@ -150,9 +152,11 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 	return out
 }
 
-func renderNeighbors(all []snippet.Neighbor) (out []wire.Neighbor) {
+func renderNeighbors(all []snippet.Neighbor, lines snippet.Lines) (out []wire.Neighbor) {
 	for _, n := range all {
-		out = append(out, wire.Neighbor{Index: n.Index, Page: n.Place.Page, Slide: n.Place.Slide, Content: n.Content})
+		out = append(out, wire.Neighbor{
+			Index: n.Index, Page: n.Place.Page, Slide: n.Place.Slide, Line: lines.At(n.Index), Content: n.Content,
+		})
 	}
 	return out
 }

@@ -55,6 +55,35 @@ func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
 	}
 }
 
+func TestHitsNeighborsAndFactsHaveTheirLine(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/a",
+		`{"content":["hook","crane","rope"],"metadata":{"_import":{"lines":"3,14,30"}}}`)
+	check := func(route, body string, want ...int) {
+		t.Helper()
+		var found struct{ Hits, Facts []wire.Hit }
+		if err := json.Unmarshal(n.want(t, 200, nil, "POST", notes+route, body).body, &found); err != nil {
+			t.Fatal(err)
+		}
+		hit := slices.Concat(found.Hits, found.Facts)[0]
+		var got []int
+		for _, one := range slices.Concat(hit.Before, []wire.Neighbor{{Line: hit.Line}}, hit.After) {
+			got = append(got, one.Line)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s %s: the lines are %v, want %v", route, body, got, want)
+		}
+	}
+	const around = `{"text":"crane","neighbors":1}`
+	check("/search", around, 3, 14, 30)
+	check("/recall", around, 3, 14, 30)
+	check("/recall", `{"neighbors":1}`, 3, 14)
+
+	n.want(t, 204, nil, "DELETE", notes+"/docs/a/snippets/0", "")
+	check("/search", around, 0, 0) // and not the lines of the snippets before them
+	check("/recall", around, 0, 0)
+}
+
 func TestTheMetadataOfAnUploadKeepsItsPagesAndSlides(t *testing.T) {
 	n := startNode(t, nil)
 	const pages, slides = `["# Page 1\n\nhook","# Page 3\n\ncrane"]`, `["# Slide 1\n\nhook","# Slide 3\n\ncrane"]`

@@ -67,7 +67,7 @@ func (p hitPage) render(w io.Writer, hits []wire.Hit) error {
 // hit returns the rows of one hit: where it is, its headings, and its passage.
 func (p hitPage) hit(hit *wire.Hit) []string {
 	source := sourceOf(hit)
-	text := readSnippet(hit.Content, source.Format, source.line(hit.Index))
+	text := readSnippet(hit.Content, source.Format, hit.Line)
 	words := foundWords(hit.Highlights)
 	rows := closeStyles(fill(p.location(hit, source), p.columns))
 
@@ -103,7 +103,7 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 // hit's own rows.
 func (p hitPage) neighborRows(neighbors []wire.Neighbor, source hitSource) (rows []string) {
 	for _, neighbor := range neighbors {
-		text := readSnippet(neighbor.Content, source.Format, source.line(neighbor.Index))
+		text := readSnippet(neighbor.Content, source.Format, neighbor.Line)
 		for _, row := range p.textRows(text.lines, new(wordMarker)) {
 			rows = append(rows, faintStyle+"│ "+strings.TrimPrefix(row, margin)+noStyle)
 		}
@@ -116,9 +116,9 @@ func (p hitPage) neighborRows(neighbors []wire.Neighbor, source hitSource) (rows
 func (p hitPage) location(hit *wire.Hit, source hitSource) []string {
 	location := []string{fileStyle + display.Clean(hit.ID) + noStyle}
 	var facts []string
-	switch line := source.line(hit.Index); {
-	case line > 0:
-		location[0] += ":" + lineStyle + strconv.Itoa(line) + noStyle
+	switch {
+	case hit.Line > 0:
+		location[0] += ":" + lineStyle + strconv.Itoa(hit.Line) + noStyle
 	case hit.Slide > 0:
 		location = append(location, ", ", lineStyle+"slide "+strconv.Itoa(hit.Slide)+noStyle)
 	case hit.Page > 0:
@@ -249,8 +249,7 @@ type hitSource struct {
 	FileFormat string `json:"_snipdb_format"`
 	Path       string `json:"path"`
 	Import     struct {
-		File  string `json:"file"`
-		Lines string `json:"lines"`
+		File string `json:"file"`
 	} `json:"_import"`
 }
 
@@ -258,14 +257,6 @@ func sourceOf(hit *wire.Hit) (source hitSource) {
 	_ = json.Unmarshal(hit.Metadata, &source) // users' fields of these names may have other types, and are skipped
 	source.Format = cmp.Or(source.FileFormat, source.Format)
 	return source
-}
-
-// line returns the line of the file at which a snippet begins, or 0 if that is not known.
-func (s hitSource) line(index int) (line int) {
-	if lines := strings.Split(s.Import.Lines, ","); index >= 0 && index < len(lines) {
-		line, _ = strconv.Atoi(lines[index])
-	}
-	return line
 }
 
 // wordMarker marks the words that a search has found. The node's highlights can't be shown instead, because they cover

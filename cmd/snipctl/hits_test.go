@@ -44,12 +44,12 @@ func TestHitsAtATerminal(t *testing.T) {
 		want     string
 	}{
 		"Markdown": {
-			wire.Hit{ID: "ops/backup.md", Index: 1, Title: "Backups", Highlights: found("Restore", "restore"),
+			wire.Hit{ID: "ops/backup.md", Index: 1, Line: 71, Title: "Backups", Highlights: found("Restore", "restore"),
 				Content: "## Backups > `Restore`\n\n" +
 					"1. **Stop** all [nodes](nodes.md) that still run, as `a **b**` says, and\n" +
 					"   Then restore what is unrestored:\n\n   ```sh\n   # snipdb restore\n   ```\n\n" +
 					"| a | b |\n| - | - |\n| 2*3 | `c` |"},
-			`{"format":"markdown","path":"ops/backup.md","_import":{"lines":"3,71"}}`, `
+			`{"format":"markdown","path":"ops/backup.md"}`, `
 ops/backup.md:71  relevance 0.80
   Backups › [Restore]
   1. Stop all nodes that still run, as a **b**
@@ -71,9 +71,9 @@ ops/backup.md:71  relevance 0.80
 				Before: []wire.Neighbor{{Content: "one"}}, After: []wire.Neighbor{{Index: 2, Content: "three"}}},
 			`{}`, "\na.pptx, slide 2  relevance 0.80\n│ one\n  two\n│ three"},
 		"code": {
-			wire.Hit{ID: "a.py", Title: "a.py", Highlights: found("total", "Total"),
+			wire.Hit{ID: "a.py", Line: 98, Title: "a.py", Highlights: found("total", "Total"),
 				Content: "# class Cart\n\n```python\n# `total`\n\ndef getTotal(**a):\n\tpass\n```"},
-			`{"format":"code","_import":{"lines":"98"}}`, `
+			`{"format":"code"}`, `
 a.py:98  relevance 0.80
   class Cart
    98  # ` + "`[total]`" + `

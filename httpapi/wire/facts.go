@@ -135,9 +135,10 @@ type Fact struct {
 	Text         string `json:"text"`
 	Index        int    `json:"index"`
 	SnippetCount int    `json:"snippet_count"`
-	// Page and Slide give the snippet's place in an imported PDF file or presentation, counted from 1.
+	// Page, Slide and Line give the snippet's place in an imported file, counted from 1.
 	Page  int `json:"page,omitempty"`
 	Slide int `json:"slide,omitempty"`
+	Line  int `json:"line,omitempty"`
 	// Verbatim is true if remember stored the text, so that concatenating the snippets gives exactly that text.
 	// Otherwise the snippets are separate paragraphs.
 	Verbatim bool `json:"verbatim,omitempty"`

@@ -152,6 +152,8 @@ type Hit struct {
 	Page int `json:"page,omitempty"`
 	// Slide is the snippet's slide in an imported presentation, from 1.
 	Slide int `json:"slide,omitempty"`
+	// Line is the line of an imported file at which the snippet begins, from 1.
+	Line int `json:"line,omitempty"`
 	// Score orders the hits of one search, and can't be compared with the scores of another.
 	Score float64 `json:"score"`
 	// Relevance says how well the hit matches the query, from 0 to 1. It has the same scale in every search: above 0.7
@@ -191,8 +193,9 @@ type Hit struct {
 // Neighbor is a snippet near a hit, in the same document.
 type Neighbor struct {
 	Index int `json:"index"`
-	// Page and Slide give the snippet's place in an imported PDF file or presentation, counted from 1.
+	// Page, Slide and Line give the snippet's place in an imported file, counted from 1.
 	Page    int    `json:"page,omitempty"`
 	Slide   int    `json:"slide,omitempty"`
+	Line    int    `json:"line,omitempty"`
 	Content string `json:"content"`
 }

@@ -40,6 +40,7 @@ func (d *document) fact(index int, text string) wire.Fact {
 		ID: d.ID, Owner: d.Owner, Title: d.Title, Text: text, Index: index, SnippetCount: d.SnippetCount,
 		Metadata: shown, CreatedAt: d.CreatedAt, UpdatedAt: d.UpdatedAt, ExpiresAt: d.ExpiresAt,
 		SavedAt: d.saved, Verbatim: verbatim, Page: place.Page, Slide: place.Slide,
+		Line: snippet.LinesOf(d.Metadata, d.SnippetCount).At(index),
 	}
 	if d.former {
 		f.ReplacedBy = d.link
@@ -148,9 +149,12 @@ func (m *memory) beginning(ctx context.Context, doc *document, neighbors int) (w
 		return doc.fact(0, ""), err
 	}
 	f := doc.fact(0, texts[0])
+	lines := snippet.LinesOf(doc.Metadata, doc.SnippetCount)
 	for i, text := range texts[1:] {
 		place := snippet.PlaceOf(f.Metadata, text)
-		f.After = append(f.After, wire.Neighbor{Index: 1 + i, Page: place.Page, Slide: place.Slide, Content: text})
+		f.After = append(f.After, wire.Neighbor{
+			Index: 1 + i, Page: place.Page, Slide: place.Slide, Line: lines.At(1 + i), Content: text,
+		})
 	}
 	return f, nil
 }
