@@ -46,12 +46,12 @@ type callError struct {
 	wantsTexts bool
 	// unavailable means that the server can't be reached, or has a fault of its own.
 	unavailable bool
-	// denied means that the server rejects the key, or doesn't have the model. Waiting rarely helps.
+	// denied means that the server rejects the key, doesn't have the model, or wants to be paid. Waiting rarely helps.
 	denied bool
 	// slow means that the call timed out.
 	slow bool
-	// limited means that the server has rate-limited the call. after is how long the server asks to be left alone; 0
-	// if it doesn't say.
+	// limited means that the account has reached a limit, which calls for a long pause: its rate limit, or with denied
+	// its credit. after is how long the server asks to be left alone; 0 if it doesn't say.
 	limited bool
 	after   time.Duration
 }
@@ -68,9 +68,10 @@ func wantsTexts(err error) bool {
 	return errors.As(err, &e) && e.wantsTexts
 }
 
+// isLimited reports whether a call has met a rate limit, which passes by itself.
 func isLimited(err error) bool {
 	var e *callError
-	return errors.As(err, &e) && e.limited
+	return errors.As(err, &e) && e.limited && !e.denied
 }
 
 func isSlow(err error) bool {
@@ -162,8 +163,11 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 		e.refused = tooLong.MatchString(message)
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusGone:
 		e.denied = true
-	case http.StatusTooManyRequests:
-		e.refused = aboveRateLimit.MatchString(message)
+	case http.StatusPaymentRequired, http.StatusTooManyRequests:
+		// OpenAI reports exhausted credit with status 429 too, and tells it apart by the error's type.
+		e.denied = response.StatusCode == http.StatusPaymentRequired ||
+			bytes.Contains(content, []byte(`"insufficient_quota"`))
+		e.refused = !e.denied && aboveRateLimit.MatchString(message)
 		e.limited = !e.refused
 	}
 	e.after = min(retryAfter(response.Header, e.limited), longestAfter)
@@ -171,11 +175,22 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 		e.text += ": check the key" // the server's message may quote the key
 		return e
 	}
-	revealsKey := p.key != "" && strings.Contains(message, p.key)
-	if message != "" && !revealsKey {
-		e.text += ": " + cut(message, messageBytes)
-	}
+	e.text += p.quote(message)
 	return e
+}
+
+// unusable explains a response with status 200 that lacks the results. Some servers, such as LM Studio, report their
+// errors in that way.
+func (p endpoint) unusable(problem string, content []byte) error {
+	return &callError{text: problem + p.quote(explanation("", content))}
+}
+
+// quote returns a server's message as the end of an error's text, or "" if it is empty or would reveal the key.
+func (p endpoint) quote(message string) string {
+	if message == "" || p.key != "" && strings.Contains(message, p.key) {
+		return ""
+	}
+	return ": " + cut(message, messageBytes)
 }
 
 // explanation returns the message in the body of an error, on one line. It returns nothing for an HTML page.

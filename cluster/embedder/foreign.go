@@ -33,7 +33,7 @@ func (e *Embedders) Similarities(
 		}
 	}
 	var made []snippet.Vector
-	for batch := range slices.Chunk(inputs, m.Batch) {
+	for batch := range slices.Chunk(inputs, m.batchSize()) {
 		some, _, err := m.embedForClient(ctx, batch)
 		if err != nil {
 			return nil, err

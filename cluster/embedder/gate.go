@@ -1,7 +1,9 @@
 package embedder
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -31,10 +33,11 @@ type gate struct {
 	mu       sync.Mutex
 	pause    *backoff.ExponentialBackOff
 	limits   *backoff.ExponentialBackOff // the pauses of a rate limit
-	limited  bool                        // no call has succeeded since the last rate limit
 	until    time.Time
 	err      error // of the last call
 	failures int   // since the last success or pause
+	// limitedSince is when the first call since the last success met a rate limit; zero if none did.
+	limitedSince time.Time
 }
 
 func newGate(parallel int) *gate {
@@ -58,7 +61,7 @@ func (g *gate) succeeded() {
 	defer g.mu.Unlock()
 	g.pause.Reset()
 	g.limits.Reset()
-	g.limited = false
+	g.limitedSince = time.Time{}
 	g.err = nil
 	g.failures = 0
 }
@@ -82,7 +85,7 @@ func (g *gate) failed(err error) {
 	during := now.Before(g.until) // calls that began before the pause don't lengthen it
 	switch {
 	case e.limited:
-		g.limited = true
+		g.limitedSince = cmp.Or(g.limitedSince, now)
 		if !during {
 			next = min(g.limits.NextBackOff(), longestLimited)
 		}
@@ -127,7 +130,7 @@ func (g *gate) allowedCalls(usual int) int {
 	switch {
 	case time.Now().Before(g.until):
 		return 0
-	case g.limited:
+	case !g.limitedSince.IsZero():
 		return 1
 	}
 	return usual
@@ -138,6 +141,18 @@ func (g *gate) opens() time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.until
+}
+
+// lastingLimit returns an error if calls have met a rate limit for longer than the longest pause, twice over.
+func (g *gate) lastingLimit() error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	lasted := time.Since(g.limitedSince)
+	isStillCalled := time.Since(g.until) < longestLimited // otherwise the limit may have ended unnoticed
+	if !isLimited(g.err) || !isStillCalled || lasted < 2*longestLimited {
+		return nil
+	}
+	return fmt.Errorf("no call has succeeded for %.0f minutes: %w", lasted.Minutes(), g.err)
 }
 
 // last returns the error of the last call.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -62,6 +63,8 @@ type calls struct {
 	// slow is true while a batch that has timed out before is running. Only one such batch runs at a time, which
 	// leaves the other slots to other texts.
 	slow atomic.Bool
+	// maxTexts is how many texts a call may have: Options.Batch, or fewer once the server has refused that many.
+	maxTexts atomic.Int64
 	// successes counts the calls for batches that returned vectors, and answered those for queries.
 	successes, answered atomic.Uint64
 	// warmingUp is true while the call for a query goes on although its search has stopped waiting.
@@ -76,6 +79,7 @@ func newModel(name string, o Options, met *metrics) *model {
 		batches: newGate(o.Concurrency), queries: newGate(0), bulkSlots: fair.NewSemaphore(slots),
 		client: newClient(o.Concurrency + 2), queryQueue: newQueryQueue(o),
 	}
+	m.maxTexts.Store(int64(o.Batch))
 	m.expressSlots = m.bulkSlots
 	if o.local != nil {
 		m.expressSlots = fair.NewSemaphore(slots)
@@ -131,12 +135,14 @@ func (m *model) call(ctx context.Context, priority bert.Priority, timeout time.D
 		in.Dimensions = m.Dimensions
 	}
 	limit := len(texts)*max(m.Dimensions, usualDimensions)*numberBytes + 64<<10
-	content, err := endpoint{m.client, m.URL, m.Key, m.KeyHeader}.post(ctx, timeout, in, limit)
+	content, err := m.endpoint().post(ctx, timeout, in, limit)
 	if err != nil {
 		return nil, err
 	}
 	return m.parse(content, len(texts))
 }
+
+func (m *model) endpoint() endpoint { return endpoint{m.client, m.URL, m.Key, m.KeyHeader} }
 
 // errNoVector is the error of a text for which the model gave only zeros.
 var errNoVector = &callError{text: "it gave a vector of zeros"}
@@ -146,10 +152,10 @@ var errNoVector = &callError{text: "it gave a vector of zeros"}
 func (m *model) parse(content []byte, texts int) ([]snippet.Vector, error) {
 	var out embeddingsResponse
 	if err := json.Unmarshal(content, &out); err != nil {
-		return nil, &callError{text: "its answer is not the JSON of an embeddings server"}
+		return nil, m.endpoint().unusable("its answer is not the JSON of an embeddings server", content)
 	}
 	if len(out.Data) != texts {
-		return nil, &callError{text: fmt.Sprintf("it gave %d vectors for %d texts", len(out.Data), texts)}
+		return nil, m.endpoint().unusable(fmt.Sprintf("it gave %d vectors for %d texts", len(out.Data), texts), content)
 	}
 	vectors, seen, usable := make([]snippet.Vector, texts), make([]bool, texts), false
 	for i, one := range out.Data {
@@ -179,7 +185,7 @@ func (m *model) parse(content []byte, texts int) ([]snippet.Vector, error) {
 func (m *model) wrongLength(length int) error {
 	text := fmt.Sprintf("its vectors have %d dimensions, the configuration says dimensions: %d", length, m.Dimensions)
 	if length > m.Dimensions && !m.SendDimensions {
-		text += "; if the model can shorten them, set send_dimensions: true"
+		text += "; if the server shortens them by OpenAI's field dimensions, set send_dimensions: true"
 	}
 	return &callError{text: text}
 }
@@ -244,6 +250,25 @@ func (m *model) probe(ctx context.Context) bool {
 	}
 	return err == nil
 }
+
+// probeAfterRefusal is probe for a refused batch of so many texts. Servers have no common way of stating their limit of
+// texts in a call, so it first sends as many harmless texts. If only their number is at fault, later calls have half.
+func (m *model) probeAfterRefusal(ctx context.Context, texts int) bool {
+	if texts == 1 || texts > m.batchSize() || m.batches.closed() != nil {
+		return m.probe(ctx)
+	}
+	_, err := m.batch(ctx, bert.Background, slices.Repeat([]string{probeText}, texts))
+	if !isRefused(err) {
+		return err == nil
+	}
+	works := m.probe(ctx)
+	if works {
+		m.maxTexts.Store(int64(min(texts/2, m.batchSize())))
+	}
+	return works
+}
+
+func (m *model) batchSize() int { return int(m.maxTexts.Load()) }
 
 // cut truncates a text to at most limit bytes, between characters.
 func cut(text string, limit int) string {

@@ -74,7 +74,7 @@ func (e *Embedders) Embed(ctx context.Context, name string, texts []string) (
 	vectors []snippet.Vector, tokens int, err error,
 ) {
 	m := e.models[name]
-	for some := range slices.Chunk(texts, m.Batch) {
+	for some := range slices.Chunk(texts, m.batchSize()) {
 		if err := ctx.Err(); err != nil {
 			return nil, 0, err
 		}

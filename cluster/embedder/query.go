@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"runtime"
@@ -185,6 +186,16 @@ func (e *Embedders) Probe(ctx context.Context, name string) error {
 		return nil
 	}
 	return err
+}
+
+// LastingLimit returns an error if a rate limit has refused an embedder's batches or queries for minutes. Rate limits
+// are per minute, so such a refusal has a cause that waiting may not end, such as a daily quota.
+func (e *Embedders) LastingLimit(name string) error {
+	m := e.models[name]
+	if m == nil {
+		return e.unknown(name)
+	}
+	return cmp.Or(m.batches.lastingLimit(), m.queries.lastingLimit())
 }
 
 // answersProbe reports whether a server that has failed a query embeds a harmless text. One that has asked to be left

@@ -149,7 +149,7 @@ func (r *RemoteReranker) call(ctx context.Context, query string, texts []string,
 	if err != nil {
 		return nil, err
 	}
-	return parseScores(content, len(texts))
+	return r.endpoint.parseScores(content, len(texts))
 }
 
 // post sends a request, and reports the outcome to the circuit breaker.
@@ -168,7 +168,7 @@ func (r *RemoteReranker) post(ctx context.Context, in any, limit int) ([]byte, e
 }
 
 // parseScores returns the scores in the order of the texts.
-func parseScores(content []byte, texts int) ([]float32, error) {
+func (p endpoint) parseScores(content []byte, texts int) ([]float32, error) {
 	var out struct {
 		Results []rerankResult `json:"results"`
 		Data    []rerankResult `json:"data"` // Voyage
@@ -178,11 +178,11 @@ func parseScores(content []byte, texts int) ([]float32, error) {
 		into = &out.Results
 	}
 	if err := json.Unmarshal(content, into); err != nil {
-		return nil, &callError{text: "its response is not the JSON of a rerank API"}
+		return nil, p.unusable("its response is not the JSON of a rerank API", content)
 	}
 	results := append(out.Results, out.Data...)
 	if len(results) != texts {
-		return nil, &callError{text: fmt.Sprintf("it gave %d scores for %d texts", len(results), texts)}
+		return nil, p.unusable(fmt.Sprintf("it gave %d scores for %d texts", len(results), texts), content)
 	}
 	scores := make([]float32, texts)
 	seen := make([]bool, texts)

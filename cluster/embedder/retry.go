@@ -95,13 +95,10 @@ func (t *term) failed(b *batch, err error) {
 		g.fails = 1
 		t.retryLater(g)
 		return
-	case refused || !othersSucceeded:
-		// No other call has succeeded since, or the server refused this one. A probe tells a bad text from a broken
-		// server or a wrong request.
-		if !m.probe(t.ctx) {
-			t.retryLater(g)
-			return
-		}
+	case refused && !m.probeAfterRefusal(t.ctx, len(b.texts)), !refused && !othersSucceeded && !m.probe(t.ctx):
+		// Harmless texts fail too, so the server is broken, or the request is wrong.
+		t.retryLater(g)
+		return
 	}
 	// The server works for other texts, so one of these is at fault.
 	m.batches.ignoreFailure(err)

@@ -681,7 +681,7 @@ groups:
         #
         # - "can't be reached" or "did not answer": check the model server and the network.
         # - 401 or 403: correct the API key, and restart the node.
-        # - 429: the provider's rate limit is too low. snipdb pauses for up to a minute after this status.
+        # - 402 or 429: the account's credit or rate limit is too low. snipdb then pauses for up to a minute.
         # - 400: compare the settings `model` and `dimensions` with what the server offers.
         expr: >-
           sum by (cluster, instance, embedder, kind) (rate(snipdb_embedder_call_seconds_count{result!="ok"}[10m]))

@@ -26,6 +26,7 @@ const (
 	SettingsFile = "settings file"
 	NextStart    = "next start"
 	ModelServer  = "model server"
+	RateLimit    = "model rate limit"
 	Vectors      = "stored vectors"
 	Access       = "authentication"
 	Token        = "token" // observed by package httpapi, which sees the requests

@@ -101,7 +101,12 @@ var rules = map[string]rule{
 	probe.ModelServer: {
 		verdict: Fail,
 		fine:    "the nodes get responses",
-		advice:  "Check that the server runs, and the node's URL, model and key for it.",
+		advice:  "Check that the server runs, the node's URL, model and key for it, and the account's credit.",
+	},
+	probe.RateLimit: {
+		verdict: Warn,
+		fine:    "none has lasted minutes",
+		advice:  "Look at the account's credit and quotas at the provider. Texts get their vectors once the limit ends.",
 	},
 	probe.Vectors: {
 		verdict: Fail,

@@ -185,6 +185,9 @@ func (r *reporter) modelProbes() (probes []probe.Probe) {
 			probes = append(probes, check(probe.ModelServer, "embedder "+name, func(ctx context.Context) error {
 				return r.s.embedders.Probe(ctx, name)
 			}))
+			probes = append(probes, check(probe.RateLimit, "embedder "+name, func(context.Context) error {
+				return r.s.embedders.LastingLimit(name)
+			}))
 			probes = append(probes, r.vectorsProbe(name))
 		}
 	}

@@ -1,0 +1,92 @@
+package embedder
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestExhaustedCreditIsNoRateLimit(t *testing.T) {
+	for code, body := range map[int]string{
+		429: `{"error":{"message":"No credit is left.","type":"insufficient_quota"}}`,
+		402: `{"detail":"No credit is left."}`,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := &memory{}
+			n.add(0, "a text", "another")
+			m := &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
+				w.WriteHeader(code)
+				_, _ = io.WriteString(w, body)
+				return true
+			}}
+			e, _ := embedding(t, n, m, Options{})
+			time.Sleep(10 * time.Minute)
+			if calls := len(m.times()); calls > 30 {
+				t.Errorf("status %d: %d calls in ten minutes", code, calls)
+			}
+			if err := e.Probe(t.Context(), "e"); err == nil || !strings.Contains(err.Error(), "No credit") {
+				t.Errorf("status %d: the probe gives %v", code, err)
+			}
+			if transient, err := e.CheckWorks(t.Context(), "e"); transient || err == nil {
+				t.Errorf("status %d: %v counts as transient", code, err)
+			}
+		})
+	}
+}
+
+func TestARateLimitIsReportedOnceItHasLastedMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &memory{}
+		n.add(0, "a text")
+		var ended atomic.Bool
+		e, _ := embedding(t, n, &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
+			return !ended.Load() && status(w, 429, "the quota for today is used up")
+		}}, Options{})
+		time.Sleep(90 * time.Second)
+		if probe, lasting := e.Probe(t.Context(), "e"), e.LastingLimit("e"); probe != nil || lasting != nil {
+			t.Errorf("after 90 s: %v, %v", probe, lasting)
+		}
+		time.Sleep(90 * time.Second)
+		if err := e.LastingLimit("e"); err == nil || !strings.Contains(err.Error(), "3 minutes") {
+			t.Errorf("after three minutes: %v", err)
+		}
+		ended.Store(true)
+		time.Sleep(2 * time.Minute)
+		if err := e.LastingLimit("e"); err != nil {
+			t.Errorf("after the limit: %v", err)
+		}
+	})
+}
+
+func TestAServersLimitOfTextsIsLearned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &memory{}
+		for i := range 480 {
+			n.add(0, fmt.Sprint("text ", i))
+		}
+		m := &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
+			return len(texts) > 10 && status(w, 413, "batch size > maximum allowed batch size 10")
+		}}
+		embedding(t, n, m, Options{})
+		time.Sleep(time.Minute)
+		if calls := len(m.times()); n.embedded(0) != 480 || calls > 90 { // 60 calls have 8 texts
+			t.Errorf("%d texts have a vector after %d calls", n.embedded(0), calls)
+		}
+	})
+}
+
+func TestAnErrorWithStatus200IsShown(t *testing.T) {
+	const body = `{"error":"no route POST /v1"}`
+	m := modelAt(t, Options{Dimensions: 2}, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, body) })
+	_, ofReranker := endpoint{}.parseScores([]byte(body), 1)
+	for _, err := range []error{ask(t, m), ofReranker} {
+		if !strings.Contains(err.Error(), "no route") {
+			t.Error(err)
+		}
+	}
+}
