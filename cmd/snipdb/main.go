@@ -34,6 +34,7 @@ func main() {
 	if len(os.Args) == 2 && os.Args[1] == parseArgument {
 		os.Exit(parser.Main())
 	}
+	pingSilentConnections()
 	var config node.Config // of serve
 	ctx, cancel := untilSignal(&config)
 	defer cancel()
