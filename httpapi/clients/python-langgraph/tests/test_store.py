@@ -255,6 +255,7 @@ def test_filters_are_combined(store: SnipdbStore, query: str | None) -> None:
         {"$and": ["food"]},
         {"$not": {}},
         {"about": {}},
+        {"about.lang": "a"},
         {"kind": {"$near": "food"}},
     ],
     ids=str,

@@ -79,6 +79,7 @@ def test_query(store: SnipdbVectorStore, query: dict[str, Any], ids: list[str]) 
         ("color", "nin", ["red", "green"], ["lemon"]),
         ("tags", "contains", "sweet", ["apple", "pear"]),
         ("tags", "any", ["round", "bitter"], ["apple"]),
+        ("tags", "any", [], []),
         ("tags", "all", ["round", "sweet"], ["apple"]),
         ("color", "text_match", "ree", ["pear"]),
         ("color", "text_match_insensitive", "0% yell", ["lemon"]),

@@ -286,6 +286,8 @@ def _conditions(field: str, wanted: object) -> dict[str, Any]:
             if field == "value":
                 raise ValueError(f"a filter has the names of fields, $and, $or and $not, but not {name}")
             comparisons[name] = operand  # the nodes refuse an unknown operator
+        elif "." in name:  # LangGraph means a key with a dot, which snipdb's filters can't name
+            raise ValueError(f"a filter's key can't have a dot, as in {name!r:.100}; for a nested field, nest dicts")
         else:
             path = f"{field}.{name}"
             parts.append(_conditions(path, operand) if isinstance(operand, dict) else {path: operand})

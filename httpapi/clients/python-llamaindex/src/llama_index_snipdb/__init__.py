@@ -260,5 +260,7 @@ def _condition(part: MetadataFilter) -> dict[str, Any]:
     if part.operator == FilterOperator.IS_EMPTY:
         nothing: list[Any] = [None, "", []]
         return {"$or": [{key: empty} for empty in nothing]}
+    if part.operator == FilterOperator.ANY and value == []:  # such as the groups of a user who has none
+        return {key: {"$in": []}}
     each = [{key: {"$contains": one}} for one in (value if isinstance(value, list) else [value])]
     return {"$or" if part.operator == FilterOperator.ANY else "$and": each}
