@@ -62,11 +62,11 @@ func TestWeakPassagesDoNotCrowdOutAWeakNote(t *testing.T) {
 func TestLargeMetadataDoesNotFillAModelsContext(t *testing.T) {
 	m := newMemoryTest(t)
 	a := m.agent()
-	for _, size := range []int{60_000, 1_000_000} {
+	for _, size := range []int{30_000, 60_000, 1_000_000} {
 		metadata := toolInput{"log": strings.Repeat("x", size), "tool": "grep"}
 		a.stores(toolInput{"id": "result", "text": "The log of the crane.", "metadata": metadata})
 		response := a.must("search", toolInput{"query": "crane"}, `"tool":"grep"`)
-		isLarge := size > 64<<10
+		isLarge := size > 35_000
 		if strings.Contains(response, `"metadata_shortened":true`) != isLarge || (len(response) < size) != isLarge {
 			t.Errorf("%d bytes: the response has %d: %.200s", size, len(response), response)
 		}
@@ -79,7 +79,7 @@ func TestRememberDoesNotReturnLargeMetadata(t *testing.T) {
 	metadata := toolInput{"log": strings.Repeat("x", 100_000), "tool": "grep"}
 	const note = "only its short fields"
 	a.stores(toolInput{"id": "crane", "text": "The log of the crane.", "metadata": metadata})
-	a.stores(toolInput{"id": "crane", "text": "The crane is red."}, `"lost":{"metadata":{"tool":"grep"}}`, note)
+	a.stores(toolInput{"id": "crane", "text": "The crane is red."}, `"lost":{"metadata":{"tool":"grep"},`, note)
 	a.stores(toolInput{"id": "ship", "text": "The log of the ship.", "metadata": metadata})
 	a.stores(toolInput{"replaces": []string{"ship"}, "text": "The ship is blue."}, `"inherited":{"tool":"grep"}`, note)
 }

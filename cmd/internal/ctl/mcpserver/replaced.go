@@ -64,7 +64,8 @@ func (m *memories) showDeleted(
 			"If you only meant to take back a wrong memory, remember each that is still true again, " +
 			"with its tags and metadata; if the user wanted the whole subject forgotten, do nothing")
 	}
-	if slices.ContainsFunc(out.AlsoDeleted, func(deleted foundMemory) bool { return deleted.Partial }) {
+	isPartial := func(deleted foundMemory) bool { return deleted.Partial }
+	if slices.ContainsFunc(out.AlsoDeleted, isPartial) || len(encode(out.AlsoDeleted)) > maxResultBytes*3/4 {
 		out.note(`a memory with "partial": true is cut off, and the rest of its text is gone; ` +
 			"tell the user so if you remember it again")
 	}
@@ -106,7 +107,7 @@ func (m *memories) withReplaced(err error, replaced replacedMemories) error {
 	for _, f := range replaced.facts {
 		shown = append(shown, replaced.shown[keyOf(&f)])
 	}
-	list, _ := json.Marshal(shown) // the node has checked the metadata
+	list, _ := fit(searchOutput{Memories: shown}, maxResultBytes*3/4) // the rest is for err
 	return fmt.Errorf("%w. It may also have deleted what these memories had replaced: %s", err, list)
 }
 
@@ -117,7 +118,7 @@ func (m *memories) shownWhole(ctx context.Context, c caller, f *wire.Fact) found
 	if !memory.Partial {
 		return memory
 	}
-	text, next, err := m.readText(ctx, c, f, "")
+	text, next, err := m.readText(ctx, c, f, position{})
 	if err == nil {
 		memory.Text = text
 		memory.Partial = next != ""

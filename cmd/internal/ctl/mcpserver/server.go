@@ -3,7 +3,8 @@
 // of facts and their versions belong to the nodes, and are in httpapi/internal/facts.
 //
 //   - server.go has the transports: standard input and output, and HTTP.
-//   - tools.go declares the tools, and has read. The others are in search.go, remember.go and forget.go.
+//   - tools.go declares the tools, which are in search.go, read.go, remember.go and forget.go.
+//   - fit.go shortens a result that is too large for the model's host.
 //   - replaced.go lets forget show the memories that it deletes along with the named ones.
 //   - returning.go lets the tools show the memories that return when a temporary one expires.
 //   - arguments.go converts what a model sends to a tool's input.

@@ -1,7 +1,6 @@
 package mcpserver
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,18 +19,14 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// The instructions for the model. A server with --read-only sends only the first.
 const (
-	// readBytes is the size at which read stops fetching more of a long memory: about 4,000 tokens.
-	readBytes = 16_000
-	// readPassages is how many passages are fetched at a time for that.
-	readPassages = 10
+	readingInstructions = `A long-term memory that outlasts this conversation. ` +
+		`Search it when a task begins, and whenever something learned earlier could help: ` +
+		`people, preferences, decisions, projects, past solutions, and the passages of imported files.`
+	writingInstructions = ` Remember what will matter later, without being asked. ` +
+		`When a fact changes, replace its memory. Don't remember passwords or other secrets.`
 )
-
-const instructions = `A long-term memory that outlasts this conversation. ` +
-	`Search it when a task begins, and whenever something learned earlier could help: ` +
-	`people, preferences, decisions, projects, past solutions. ` +
-	`Remember what will matter later, without being asked. When a fact changes, replace its memory. ` +
-	`Don't remember passwords or other secrets.`
 
 // memories presents the documents of a collection to a model, as MCP tools.
 type memories struct {
@@ -71,6 +66,10 @@ func (c caller) refuseUnknown(effect string) error {
 
 // server returns an MCP server with the tools.
 func (m *memories) server(o Options) *mcp.Server {
+	instructions := readingInstructions
+	if !m.readOnly {
+		instructions += writingInstructions
+	}
 	s := mcp.NewServer(&mcp.Implementation{Name: "snipdb", Title: "snipdb", Version: o.Version}, &mcp.ServerOptions{
 		Instructions: instructions + m.sharingInstructions(),
 		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}}, // they never change
@@ -86,7 +85,8 @@ func (m *memories) server(o Options) *mcp.Server {
 			`A replaced memory that matches is returned as its current version, with "matched_former_version": true; ` +
 			`with history, it is returned itself. ` +
 			`A temporary memory has in "will_return" the memories that are current again when it expires. ` +
-			`Up to three results may be passages of the same long memory or file. Cite their "page" or "slide". ` +
+			`Up to three results may be passages of the same long memory or file. ` +
+			`Cite their "file" or id, and their "line", "page" or "slide". ` +
 			`A chat took place at its "created", or else at "saved", the time of its last change. ` +
 			`Each result has a relevance from 0 to 1. One with "weak": true may be the answer in other words, ` +
 			`or have nothing to do with the query: judge it by its text. ` +
@@ -96,7 +96,7 @@ func (m *memories) server(o Options) *mcp.Server {
 	addTool(s, m, &mcp.Tool{
 		Name: "read",
 		Description: `Returns the whole text of a memory. Only needed if a search result has "partial": true, ` +
-			`which means that its text is one passage of a longer one. ` +
+			`which means that its text is a part of a longer one. ` +
 			`To begin at that passage, pass its "index". ` +
 			`If the response has "next", there is more: call it again with that value.`,
 		Annotations: &mcp.ToolAnnotations{Title: "Read a memory", ReadOnlyHint: true, OpenWorldHint: no},
@@ -190,7 +190,7 @@ func addTool[In any, Out output](
 		return out, err
 	}
 	s.AddTool(tool, func(ctx context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
-		return toolResult(run(ctx, r))
+		return toolResult(run(ctx, r)), nil
 	})
 }
 
@@ -215,98 +215,14 @@ func schemaOf[In any]() *jsonschema.Schema {
 }
 
 // toolResult returns a tool's output as structured content and as text, or its error as one that the model sees.
-func toolResult(out output, err error) (*mcp.CallToolResult, error) {
+func toolResult(out output, err error) *mcp.CallToolResult {
 	result := &mcp.CallToolResult{}
 	if err != nil {
-		result.SetError(errors.New(remote.Message(err)))
-		return result, nil
+		result.SetError(errors.New(beginning(remote.Message(err), maxResultBytes)))
+		return result
 	}
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false) // the model reads this text, and should see "<" in code as it was remembered
-	if err := encoder.Encode(out); err != nil {
-		return nil, err
-	}
-	encoded := bytes.TrimSpace(text.Bytes())
+	encoded, _ := fit(out, maxResultBytes)
 	result.StructuredContent = json.RawMessage(encoded)
 	result.Content = []mcp.Content{&mcp.TextContent{Text: string(encoded)}}
-	return result, nil
-}
-
-type readInput struct {
-	ID    string `json:"id" jsonschema:"the id of a search result"`
-	Owner string `json:"owner,omitempty" jsonschema:"the owner of that search result, if it has one"`
-	Index int    `json:"index,omitempty" jsonschema:"begin at this passage: the index of a search result, or a little less to see what precedes it"`
-	Next  string `json:"next,omitempty" jsonschema:"continues a long text: the value of next in the previous response"`
-}
-
-type readOutput struct {
-	Title string `json:"title,omitempty"`
-	Text  string `json:"text"`
-	Next  string `json:"next,omitempty"`
-	// ReplacedBy is the id of the successor, if the memory is a former version.
-	ReplacedBy string `json:"replaced_by,omitempty"`
-	Expires    string `json:"expires,omitempty"`
-	// WillReturn has the memories that are current again when this one expires.
-	WillReturn []returningMemory `json:"will_return,omitempty"`
-	notes
-}
-
-func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutput, error) {
-	doc, err := m.named(ctx, c, in.Owner, in.ID)
-	if err != nil {
-		return nil, err
-	}
-	// next overrides index, because a model that asks for the next page often repeats its other arguments.
-	if in.Index != 0 && in.Next == "" {
-		in.Next, err = passageCursor(doc, in.Index)
-		if err != nil {
-			return nil, err
-		}
-	}
-	text, next, err := m.readText(ctx, c, doc, in.Next)
-	if err != nil {
-		return nil, err
-	}
-	out := &readOutput{
-		Title: doc.Title, Text: text, Next: next, ReplacedBy: doc.ReplacedBy, Expires: shownExpiry(doc.ExpiresAt),
-	}
-	out.WillReturn = m.willReturn(ctx, c, []wire.Fact{*doc}, &out.notes)[0]
-	if out.ReplacedBy != "" {
-		out.note("this memory is outdated")
-	}
-	return out, nil
-}
-
-// readText returns about readBytes of a memory's text from a cursor on, and the cursor of the rest, or "".
-func (m *memories) readText(ctx context.Context, c caller, doc *wire.Fact, cursor string) (text, next string, _ error) {
-	var passages []wire.Snippet
-	var size int
-	for {
-		page, _, err := c.client.ListSnippets(ctx, m.collection, doc.ID, readPassages, cursor,
-			remote.Linearizable, client.OwnedBy(doc.Owner.OrAny()))
-		if err != nil {
-			return "", "", err
-		}
-		passages = append(passages, page.Items...)
-		cursor = page.NextCursor
-		for _, passage := range page.Items {
-			size += len(passage.Content)
-		}
-		if cursor == "" || size >= readBytes {
-			return joinSnippets(doc, passages), cursor, nil
-		}
-	}
-}
-
-// joinSnippets returns the text of consecutive snippets of a memory.
-func joinSnippets(f *wire.Fact, snippets []wire.Snippet) string {
-	texts := make([]string, len(snippets))
-	for i := range snippets {
-		texts[i] = snippets[i].Content
-	}
-	if f.Verbatim {
-		return strings.Join(texts, "")
-	}
-	return strings.Join(texts, "\n\n")
+	return result
 }
