@@ -103,24 +103,21 @@ func TestRevocationWithTheLastRelease(t *testing.T) {
 	skipIfShort(t)
 	released := proctest.Released(t)
 	t.Parallel()
-	c := startRelease(t, released)
-	old := c.Nodes[0]
-	nodes := []*proctest.Node{old, c.AddShard("b", 1)[0]}
-	upgrade := func(n *proctest.Node, binary string) {
-		n.Stop()
-		n.Binary = binary
-		n.Start()
-		n.WaitReady()
-	}
-	last := createTokenAs(old, "", "admin")
-	binary := old.Binary
-	upgrade(nodes[1], binary)
-	upgrade(old, "")
+	c := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
+		n.Binary = released
+		return nil
+	}})
+	upgraded := c.Nodes[0]
+	nodes := []*proctest.Node{upgraded, c.AddShard("b", 1)[0]}
+	last := createTokenAs(upgraded, "", "admin")
+	upgraded.Stop()
+	upgraded.Binary = ""
+	upgraded.Start()
+	upgraded.WaitReady()
 	wantAccess(nodes, last.Token, http.StatusOK)
 	if code, out := snipctl(t, nodes[:1], "--token", last.Token, "token", "revoke", last.ID); code != 0 {
 		t.Errorf("the exit code is %d: %s", code, out)
 	}
-	upgrade(old, binary)
 	wantAccess(nodes, "", http.StatusUnauthorized)
 	wantAccess(nodes, last.Token, http.StatusUnauthorized)
 }
