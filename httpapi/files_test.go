@@ -69,9 +69,9 @@ func TestUpload(t *testing.T) {
 		t.Errorf("got %+v and %+v", got, doc)
 	}
 	n.want(t, 200, &got, "POST", filesPath+"?name=a.csv&id_prefix=x-&id_field=no&title_field=who&text_fields=said",
-		"no;who;said\n7;Ren\xe9;Caf\xe9\n")
+		"no;who;said\n7;René;Café\n")
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/x-7", "")
-	if doc.Title != "René" || doc.Snippets[0].Content != "Café" || len(got.Notes) == 0 {
+	if doc.Title != "René" || doc.Snippets[0].Content != "Café" {
 		t.Errorf("got %+v and %+v", got, doc)
 	}
 }

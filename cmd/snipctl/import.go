@@ -121,7 +121,7 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVar(&fl.ConfigFiles, "config-files", false, "also import the YAML and TOML files of a folder")
 	f.BoolVar(&fl.NoIgnore, "no-ignore", false,
 		"also import what .gitignore names, node_modules and site-packages")
-	f.StringVar(&fl.Encoding, "encoding", importer.DefaultEncoding, "encoding of files that aren't Unicode")
+	f.StringVar(&fl.Encoding, "encoding", "", "encoding of files that aren't UTF-8, such as windows-1252")
 	f.StringVar(&fl.separator, "separator", "", `column separator of tables, such as ";" or "tab" (default: detected)`)
 	f.Var(oneOf(&fl.Dates, "auto", "auto", importer.DayFirst, importer.MonthFirst, importer.AsText), "dates",
 		"dates such as 01/02/2024 in tables: auto, day-first, month-first or text")
@@ -322,9 +322,6 @@ func (a *app) importResult(report *ingest.Report, err error) error {
 	}
 	if err := a.print(report, reportFields(report)); err != nil {
 		return err
-	}
-	if report.Converted[importer.DefaultEncoding] > 0 {
-		fmt.Fprintln(a.stderr, "some text is "+importer.Guessed(importer.DefaultEncoding))
 	}
 	a.explainPackages(report.PassedOver)
 	a.printNotes(report.Notes)

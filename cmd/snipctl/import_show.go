@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -16,7 +15,6 @@ const shownDocuments = 5
 // showDocuments prints the first documents of a source as they would be imported.
 func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 	shown := []wire.DocumentInput{}
-	guessed := ""
 	var failed error
 	for item := range source.Items {
 		if errors.Is(item.Err, importer.ErrSkip) {
@@ -33,7 +31,6 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 			failed = &reportedError{err}
 			continue
 		}
-		guessed = cmp.Or(guessed, importer.Guessed(item.From))
 		if doc.First.Owner == nil {
 			doc.First.Owner = owner
 		}
@@ -47,9 +44,6 @@ func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
 	}
 	if len(shown) == 0 && failed == nil {
 		fmt.Fprintln(a.stderr, noDocuments)
-	}
-	if guessed != "" {
-		fmt.Fprintln(a.stderr, "some text is "+guessed)
 	}
 	if len(source.PassedOver) > 0 {
 		fmt.Fprintf(a.stderr, "passed over: %s\n", counts(source.PassedOver))

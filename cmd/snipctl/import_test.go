@@ -154,7 +154,7 @@ func TestImportOfAFolder(t *testing.T) {
 	}
 	for _, run := range []string{"--dry-run=true", "--dry-run=false"} {
 		got = snipctl(t, url, "\xcf\xf0\xe8\xe2\xe5\xf2", "import", "c", "-", "--prefix", "p", run)
-		if got.code != exitOK || !strings.Contains(got.errOut, "name its encoding with --encoding") {
+		if got.code != exitFailed || !strings.Contains(got.errOut, "name its encoding with --encoding") {
 			t.Errorf("%s with Cyrillic text from Windows: %+v", run, got)
 		}
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -198,14 +200,10 @@ func (a *app) standardInput() io.Reader {
 	return a.stdin
 }
 
-// plainText converts text input to UTF-8, and tells the user from which encoding.
-func (a *app) plainText(raw []byte) (string, error) {
-	text, from, err := importer.Decode(raw, "")
-	if err != nil {
-		return "", fmt.Errorf("the input is not text: %w", err)
+// plainText returns input that must be text.
+func plainText(raw []byte) (string, error) {
+	if !utf8.Valid(raw) || bytes.IndexByte(raw, 0) >= 0 {
+		return "", errors.New("the input is not UTF-8 text; convert it first, as with iconv -f windows-1252 -t utf-8")
 	}
-	if from != "" {
-		fmt.Fprintf(a.stderr, "converted the input from %s\n", from)
-	}
-	return text, nil
+	return string(raw), nil
 }

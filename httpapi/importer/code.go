@@ -45,7 +45,7 @@ var generatedCode = regexp.MustCompile(`(?m)^\W*(Code generated .* DO NOT EDIT|@
 const minifiedLine = 500
 
 func readCode(in *input, yield func(record) bool) error {
-	text, err := in.all(limit.MaxTextFile)
+	text, err := in.all(limit.MaxTextFile, nil)
 	if err != nil {
 		return err
 	}

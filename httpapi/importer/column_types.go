@@ -17,6 +17,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/postgres"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -184,9 +185,8 @@ func (in *input) inferTypes(r *bufio.Reader, l *layout, isWholeFile bool) (*bufi
 	switch {
 	case !mayHaveTypes, isWholeFile, len(l.sample) == 0:
 	case in.seekable != nil:
-		file := io.NewSectionReader(in.seekable, 0, in.seekable.Size())
-		again := input{Options: in.Options, raw: bufio.NewReaderSize(file, headBytes)}
-		l.observeFurtherRows(again.text(), typeFileBytes)
+		again := textenc.Unchecked(io.NewSectionReader(in.seekable, 0, in.seekable.Size()), in.from)
+		l.observeFurtherRows(textenc.WithUnixLineEnds(again), typeFileBytes)
 	default:
 		r = bufio.NewReaderSize(r, typeStreamBytes)
 		head, err := r.Peek(typeStreamBytes)

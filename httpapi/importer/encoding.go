@@ -6,125 +6,76 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
-	"unicode/utf8"
 
-	"golang.org/x/text/transform"
-
+	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
-// DefaultEncoding is assumed for text that is not Unicode. It is a superset of Latin-1's printable characters.
-const DefaultEncoding = textenc.DefaultEncoding
-
-// Decode converts text to UTF-8. It detects UTF-8 and UTF-16; anything else is read in the named encoding (those
-// that browsers know; "" means DefaultEncoding). from is the encoding that was converted, "" for UTF-8. An error
-// means that the input is not text, or is in another encoding.
-func Decode(raw []byte, named string) (text, from string, err error) {
-	return textenc.Decode(raw, named)
-}
+// ErrEncoding is the error of a file that has bytes which are invalid in its encoding.
+var ErrEncoding = textenc.ErrInvalid
 
 // UTF8 removes a byte order mark. If the mark indicates UTF-16, the text is converted to UTF-8.
-func UTF8(r io.Reader) io.Reader { return textenc.UTF8(r) }
+func UTF8(r io.Reader) io.Reader { return textenc.Unchecked(r, "") }
 
-// Guessed returns a warning if from is DefaultEncoding, which is only a guess; otherwise "".
-func Guessed(from string) string {
-	if from != DefaultEncoding {
-		return ""
+// ownEncoding returns the encoding that the user has named for this very file. For a folder or an archive, the name
+// applies only to the files that aren't UTF-8.
+func (in *input) ownEncoding() string {
+	if in.single {
+		return in.Encoding
 	}
-	return "not Unicode and was read as " + from + ": if letters are wrong, name its encoding with --encoding"
+	return ""
 }
 
-// blank reports whether head is the whole file and contains only white space.
-func (in *input) blank(head []byte) bool {
-	text, _, err := Decode(head, in.Encoding)
-	return len(head) < headBytes && err == nil && strings.TrimSpace(text) == ""
+// preview returns the first bytes of a file as text, which may have invalid bytes.
+func (in *input) preview(head []byte) []byte {
+	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), in.ownEncoding())) // neither reader can fail
+	return text
 }
 
-// text streams the input as UTF-8 with Unix line endings. The encoding is detected at the first non-ASCII characters.
-// Invalid UTF-8 after that point is passed through, and checkText reports it.
-func (in *input) text() io.Reader { return textenc.WithUnixLineEnds(&textReader{in: in}) }
-
-// textReader converts the encoding, see text.
-type textReader struct {
-	in      *input
-	started bool
-	rest    io.Reader // once the encoding is known
+// lines streams the input as UTF-8 with Unix line ends, through a buffer of this size. The file is checked first, so
+// that invalid bytes refuse all of it. In a file that can't be read twice, late ones only end the reading.
+func (in *input) lines(size int) (*bufio.Reader, error) {
+	var start bytes.Buffer // what the checks have taken from in.raw
+	ahead := &limit.Reader{R: in.raw, Left: limit.MaxTextFile, Replay: &start}
+	if in.single { // don't keep a pipe waiting
+		ahead.Left = size
+	}
+	check := func(name string) error {
+		r := io.MultiReader(bytes.NewReader(start.Bytes()), ahead)
+		if in.seekable != nil {
+			r = io.NewSectionReader(in.seekable, 0, in.seekable.Size())
+		}
+		r, in.from = textenc.NewReader(r, name)
+		_, err := io.Copy(io.Discard, r)
+		return err
+	}
+	name := in.ownEncoding()
+	err := check(name)
+	if errors.Is(err, ErrEncoding) {
+		name = in.Encoding
+		err = check(name)
+	}
+	if err != nil && !errors.Is(err, limit.ErrLarge) {
+		return nil, err
+	}
+	text, _ := textenc.NewReader(io.MultiReader(&start, in.raw), name)
+	return bufio.NewReaderSize(textenc.WithUnixLineEnds(text), size), nil
 }
 
-func (t *textReader) Read(b []byte) (int, error) {
-	if t.rest != nil {
-		return t.rest.Read(b)
-	}
-	in := t.in
-	head, err := in.raw.Peek(headBytes)
-	if len(head) == 0 {
-		return 0, err
-	}
-	if wide := textenc.DetectUTF16(head); wide != nil && !t.started {
-		in.from = "utf-16"
-		t.rest = transform.NewReader(in.raw, wide.NewDecoder())
-		return t.rest.Read(b)
-	}
-	t.started = true
-	// ASCII says nothing about the encoding, so pass it through until the head begins with another byte.
-	switch ascii := bytes.IndexFunc(head, func(r rune) bool { return r >= utf8.RuneSelf }); {
-	case ascii < 0:
-		return in.raw.Read(b)
-	case ascii > 0:
-		return in.raw.Read(b[:min(len(b), ascii)])
-	}
-	t.rest = in.raw
-	if bytes.HasPrefix(head, []byte(textenc.BOM)) {
-		_, err = in.raw.Discard(len(textenc.BOM))
-		return 0, err
-	}
-	if err == nil { // the file goes on, so the head may end inside a character
-		head = textenc.WholeRunes(head)
-	}
-	if utf8.Valid(head) {
-		return t.rest.Read(b)
-	}
-	_, from, err := Decode(head, in.Encoding)
-	if errors.Is(err, textenc.ErrDamaged) { // checkText then fails only the records with invalid bytes
-		return t.rest.Read(b)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("%w; name its encoding with --encoding", err)
-	}
-	_, enc, err := textenc.Lookup(from)
-	in.from = from
-	t.rest = transform.NewReader(in.raw, enc.NewDecoder())
-	return 0, err
-}
-
-// lines returns the text in a buffered reader, for callers that need to peek.
-func (in *input) lines(size int) *bufio.Reader { return bufio.NewReaderSize(in.text(), size) }
-
-// all returns the whole text of a file that is one document.
-func (in *input) all(maxBytes int64) (string, error) {
+// all returns the whole text of a file that is one document. declared finds the encoding that the file declares, and is
+// nil if its format can't declare one.
+func (in *input) all(maxBytes int64, declared func(raw []byte) string) (text string, err error) {
 	raw, err := io.ReadAll(io.LimitReader(in.raw, maxBytes+1))
-	if err != nil {
-		return "", err
-	}
-	if int64(len(raw)) > maxBytes {
-		return "", fmt.Errorf("the file has more than %d bytes", maxBytes)
-	}
-	text, from, err := Decode(raw, in.Encoding)
-	if err != nil {
-		return "", fmt.Errorf("%w; repair it, or name its encoding with --encoding", err)
-	}
-	in.from = from
-	return text, nil
-}
-
-// checkText returns an error if a text shows that it was decoded with the wrong encoding.
-func (in *input) checkText(text string) error {
 	switch {
-	case !utf8.ValidString(text):
-		return errors.New("it has bytes that are not UTF-8; repair the file, or name its encoding with --encoding")
-	case in.from != "" && strings.ContainsFunc(text, textenc.NeverInText):
-		return fmt.Errorf("it has characters that %s doesn't have; name the file's encoding with --encoding", in.from)
+	case err != nil:
+	case int64(len(raw)) > maxBytes:
+		err = fmt.Errorf("the file has more than %d bytes", maxBytes)
+	case in.ownEncoding() != "":
+		text, in.from, err = textenc.Decode(raw, in.Encoding)
+	case declared != nil:
+		text, in.from, err = textenc.DecodeDeclared(raw, declared(raw), in.Encoding)
+	default:
+		text, in.from, err = textenc.DecodeDeclared(raw, "", in.Encoding)
 	}
-	return nil
+	return text, err
 }

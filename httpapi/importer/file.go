@@ -20,7 +20,7 @@ type Result struct {
 	Failures []Failure `json:"failures,omitempty"`
 	// LeftOut is what the file has and the documents don't, sorted by What.
 	LeftOut []Omission `json:"left_out,omitempty"`
-	// Notes are sentences about decisions that the user may want to know of, such as a guessed encoding.
+	// Notes are sentences about decisions that the user may want to know of, such as the field that is taken as text.
 	Notes []string `json:"notes,omitempty"`
 }
 
@@ -84,9 +84,6 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 			held += item.Size()
 			if held > maxBytes {
 				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
-			}
-			if guess := Guessed(item.From); guess != "" {
-				f.remarks.Note("some text is " + guess)
 			}
 			result.Documents = append(result.Documents, item.Doc)
 		}

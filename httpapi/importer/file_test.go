@@ -12,13 +12,12 @@ import (
 func TestReadFile(t *testing.T) {
 	archive := ZipOf(t, "a.md", "x ![](data:image/png;base64,"+strings.Repeat("A", 100)+")", "logo.png", "png",
 		"b.csv", "id,text\n1,caf\xe9\n2,y,z\n")
-	got, err := ReadFile("all.zip", []byte(archive), Options{Prefix: "p/"})
+	got, err := ReadFile("all.zip", []byte(archive), Options{Prefix: "p/", Encoding: "windows-1252"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(got.Documents) != 2 || got.Documents[0].ID != "p/a.md" || got.Documents[1].Content[0] != "café" ||
-		len(got.Failures) != 1 || fmt.Sprint(got.LeftOut) != "[{files: .png 1} {pictures 1}]" ||
-		len(got.Notes) != 1 || !strings.Contains(got.Notes[0], "windows-1252") {
+		len(got.Failures) != 1 || fmt.Sprint(got.LeftOut) != "[{files: .png 1} {pictures 1}]" {
 		t.Errorf("got %+v", got)
 	}
 	_, err = ReadFile("a.odt", []byte(archive), Options{})

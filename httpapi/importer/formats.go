@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"path"
 
-	"golang.org/x/net/html/charset"
-
 	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
@@ -95,14 +93,7 @@ func (in *input) openContainer() (*office.Container, error) {
 var errNoContainer = errors.New("it isn't what its name says; rename it, or name its format with --kind")
 
 func readHTML(in *input, yield func(record) bool) error {
-	if in.Encoding == "" || in.Encoding == DefaultEncoding {
-		// Use the charset that the page declares. The other files share the options, so change a copy.
-		head, _ := in.raw.Peek(1 << 10) // an error comes again with the next read
-		own := *in.Options
-		_, own.Encoding, _ = charset.DetermineEncoding(head, "text/html")
-		in.Options = &own
-	}
-	page, err := in.all(limit.MaxMarkup)
+	page, err := in.all(limit.MaxMarkup, html.Charset)
 	if err != nil {
 		return err
 	}

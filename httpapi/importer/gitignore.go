@@ -1,6 +1,8 @@
 package importer
 
 import (
+	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -53,12 +55,9 @@ func (r ignoreRules) read(dir, name string) {
 		return
 	}
 	raw, _ := os.ReadFile(name) // like git, go on without a file that can't be read
-	text, _, err := Decode(raw, "")
-	if err != nil { // a stray byte of another encoding must not void the other lines
-		text = strings.TrimPrefix(string(raw), "\ufeff")
-	}
-	for line := range strings.Lines(textenc.UnixLineEnds(text)) {
-		if rule, ok := parseIgnoreRule(strings.TrimSuffix(line, "\n")); ok {
+	text, _ := io.ReadAll(UTF8(bytes.NewReader(raw)))
+	for line := range strings.Lines(textenc.UnixLineEnds(string(text))) {
+		if rule, ok := parseIgnoreRule(validName(strings.TrimSuffix(line, "\n"))); ok {
 			r[dir] = append(r[dir], rule)
 		}
 	}

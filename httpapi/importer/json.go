@@ -48,7 +48,10 @@ func beginsJSON(head []byte) bool {
 
 // readJSON reads NDJSON, concatenated objects, an array, or an export with documents nested inside it.
 func readJSON(in *input, yield func(record) bool) error {
-	r := in.lines(lineBytes)
+	r, err := in.lines(lineBytes)
+	if err != nil {
+		return err
+	}
 	head, err := r.Peek(lineBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err

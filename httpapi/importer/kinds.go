@@ -11,7 +11,6 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/parquet"
-	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
 // reader reads one kind of file. It calls yield for each document, until that returns false or the file ends. An
@@ -171,19 +170,15 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 	if !single && ext != "" && !isChangelog {
 		return nil, nil
 	}
-	text, _, err := Decode(textenc.WholeRunes(head), in.Encoding)
-	if errors.Is(err, textenc.ErrDamaged) { // it is text all the same; the reader reports the invalid bytes
-		text = strings.TrimPrefix(string(head), textenc.BOM)
-		err = nil
-	}
-	if err != nil {
-		if single {
-			return nil, fmt.Errorf("it is no text, and no kind of file that can be read: %w", err)
+	text := in.preview(head)
+	if bytes.IndexByte(text, 0) >= 0 {
+		if single && !contentDecides {
+			return nil, errors.New("it is no text, and no kind of file that can be read")
 		}
-		return nil, nil
+		return kindOfName(in.path), nil
 	}
 	if !single {
-		if beginsMail.MatchString(text) {
+		if beginsMail.Match(text) {
 			return kindNamed("mail"), nil
 		}
 		if isChangelog {
@@ -191,11 +186,11 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 		}
 		return nil, nil
 	}
-	if len(bytes.TrimSpace([]byte(text))) == 0 {
+	if len(bytes.TrimSpace(text)) == 0 {
 		return kindNamed("text"), nil
 	}
 	for i := range kinds {
-		if kinds[i].begins != nil && kinds[i].begins(in, []byte(text)) {
+		if kinds[i].begins != nil && kinds[i].begins(in, text) {
 			return &kinds[i], nil
 		}
 	}

@@ -7,14 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"mime"
+	"net/mail"
 	"path"
 	"regexp"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/emersion/go-message"
-	_ "github.com/emersion/go-message/charset" // registers the encodings of messages
-	"github.com/emersion/go-message/mail"
 	"github.com/go-json-experiment/json"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
@@ -26,60 +27,53 @@ import (
 
 // readMail reads one message, or a mailbox: messages that each begin with a line "From …".
 func readMail(in *input, yield func(record) bool) error {
-	r := bufio.NewReaderSize(in.raw, headBytes)
+	r := bufio.NewReaderSize(UTF8(in.raw), headBytes)
 	if head, _ := r.Peek(len("From ")); string(head) != "From " {
 		raw, err := io.ReadAll(io.LimitReader(r, limit.MaxMarkup+1))
 		if err != nil {
 			return err
 		}
-		if len(raw) > limit.MaxMarkup {
-			return errLargeMail
-		}
 		rec := in.message(raw)
-		if rec.id == "" {
-			rec.id = in.path
+		if errors.Is(rec.err, ErrEncoding) {
+			return rec.err
 		}
+		rec.id = cmp.Or(rec.id, in.path)
 		yield(rec)
 		return nil
 	}
-	var mail []byte
-	afterBlank := true // a separator must follow an empty line, or begin the file
-	large := false     // the current message is beyond the limit, so the rest of it is skipped
-	flush := func() bool {
-		defer func() {
-			mail = mail[:0]
-			large = false
-		}()
-		if large {
-			return yield(record{err: errLargeMail})
-		}
-		return len(bytes.TrimSpace(mail)) == 0 || yield(in.message(mail))
-	}
-	for {
+	var raw []byte
+	flush := func() bool { return len(bytes.TrimSpace(raw)) == 0 || yield(in.message(raw)) }
+	for separates := true; ; separates = beginsMessage(r) {
 		line, err := r.ReadSlice('\n')
-		whole := !errors.Is(err, bufio.ErrBufferFull)
-		if err != nil && whole && !errors.Is(err, io.EOF) {
-			return err
-		}
-		switch {
-		case afterBlank && betweenMails.Match(line):
+		if separates {
 			if !flush() {
 				return nil
 			}
-		case large || len(mail)+len(line) > limit.MaxMarkup:
-			large = true
-		default:
-			if quoted.Match(line) {
-				line = line[1:]
-			}
-			mail = append(mail, line...)
+			raw = raw[:0]
+			line = nil
+		} else if quoted.Match(line) {
+			line = line[1:]
 		}
-		afterBlank = whole && len(bytes.TrimSpace(line)) == 0
+		if len(raw) <= limit.MaxMarkup { // beyond it, the message is refused
+			raw = append(raw, line...)
+		}
 		if errors.Is(err, io.EOF) {
 			flush()
 			return nil
 		}
+		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
+			return err
+		}
 	}
+}
+
+// beginsMessage reports whether the next line of a mailbox separates two messages.
+func beginsMessage(r *bufio.Reader) bool {
+	if next, _ := r.Peek(len("From ")); string(next) != "From " { // an error comes again with the next read
+		return false
+	}
+	next, _ := r.Peek(headBytes / 2)
+	return betweenMails.Match(next)
 }
 
 // maxMailParts bounds the parts of a message, and maxMultiparts the parts that contain others. Each level of nesting
@@ -89,72 +83,100 @@ const (
 	maxMultiparts = 100
 )
 
+// These match a header of a message with its continuation lines: any header, and one that nearly all messages have.
+const (
+	headerValue = `.*\n(?:[ \t].*\n)*`
+	anyHeader   = `(?:[\w-]+:` + headerValue + `)`
+	usualHeader = `(?i:from|to|date|subject|received|return-path|message-id|mime-version|x-[\w-]+):` + headerValue
+)
+
 var (
-	errLargeMail = fmt.Errorf("the message has more than %d bytes", limit.MaxMarkup)
-	// betweenMails matches the mbox separator line. Requiring a time rules out sentences that begin with "From".
-	betweenMails = regexp.MustCompile(`^From .*\d\d:\d\d`)
+	// betweenMails matches the separator of a mailbox, and the headers that tell it from a sentence with "From". If it
+	// has a time and a year, one header is enough.
+	betweenMails = regexp.MustCompile(`\AFrom (?:.*\d\d:\d\d.*\d{4}.*\n` + anyHeader +
+		`|.*\n(?:` + anyHeader + `*?` + usualHeader + `){2})`)
+	charsetParameter = regexp.MustCompile(`charset="?([\w.:-]+)`)
+	// latinWord matches the labels of encoded words that package mime decodes by itself, and unlike browsers.
+	latinWord = regexp.MustCompile(`(?i)=\?(iso-8859-1|us-ascii)\?`)
 	// quoted matches a line that got a ">" when it was written to the mailbox, so as not to look like a separator.
 	quoted = regexp.MustCompile(`^>+From `)
 )
 
-// message returns the record of one message: its first text, and the fields that people search by.
+// mailReader reads one message. The library only divides it into parts, because it knows no charset but UTF-8.
+type mailReader struct {
+	*input
+	charset  string // the first that the message declares
+	parts    int
+	attached []string // the names of files
+	// err refuses the message. damage does so only if no text is left.
+	err, damage error
+}
+
+// message returns the record of one message: its text, and the fields that people search by.
 func (in *input) message(raw []byte) record {
+	if len(raw) > limit.MaxMarkup {
+		return record{err: fmt.Errorf("the message has more than %d bytes", limit.MaxMarkup)}
+	}
 	if bytes.IndexByte(raw, '\n') < 0 { // old Macs end lines with CR alone
 		raw = bytes.ReplaceAll(raw, []byte("\r"), []byte("\n"))
 	}
 	if bytes.Count(bytes.ToLower(raw), []byte("multipart/")) > maxMultiparts {
 		return record{err: fmt.Errorf("the message has more than %d groups of parts", maxMultiparts)}
 	}
-	// With an unknown charset or transfer encoding, the library leaves the text as it is, for Decode.
 	entity, err := message.Read(bytes.NewReader(raw))
 	if message.IsUnknownEncoding(err) { // often a misspelling such as "8-bit", and the message has no other part
 		in.Note("the message is read as it is, because its transfer encoding is unknown")
-	} else if err != nil && !message.IsUnknownCharset(err) {
+	} else if entity == nil {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
-	r := mail.NewReader(entity)
-	defer r.Close()
+	m := &mailReader{input: in}
+	if found := charsetParameter.FindSubmatch(raw); found != nil {
+		m.charset = string(found[1])
+	}
+	header := entity.Header
 	f := fields{}
+	addresses := mail.AddressParser{WordDecoder: &words}
 	sender := ""
-	for _, name := range []string{"From", "To", "Cc"} {
-		if list, err := r.Header.AddressList(name); err == nil && len(list) > 0 {
-			if name == "From" {
-				sender = cmp.Or(list[0].Name, list[0].Address)
-			}
+	for _, name := range []string{"From", "To", "Cc", "Bcc"} {
+		text := m.decodeHeader(header.Get(name))
+		if list, err := addresses.ParseList(m.headerText(header.Get(name))); err == nil {
 			texts := make([]string, len(list))
 			for i, one := range list {
+				one.Name = m.decodeHeader(one.Name) // many programs put encoded words into quotation marks
 				texts[i] = one.Address
 				if one.Name != "" {
 					texts[i] = one.Name + " <" + one.Address + ">"
 				}
+				if name == "From" {
+					sender = cmp.Or(sender, one.Name, one.Address)
+				}
 			}
-			f[strings.ToLower(name)] = textValue(strings.Join(texts, ", "))
-		} else if text, _ := r.Header.Text(name); text != "" {
-			f[strings.ToLower(name)] = textValue(text)
+			text = cmp.Or(strings.Join(texts, ", "), text)
 		}
+		f[strings.ToLower(name)] = textValue(text)
 	}
-	if date := parseTime(r.Header.Get("Date"), ""); !date.IsZero() {
+	if date := parseTime(header.Get("Date"), ""); !date.IsZero() {
 		f["date"] = value{text: date.UTC().Format(time.RFC3339)}
-	} else if written := r.Header.Get("Date"); len(written) <= longestTyped {
+	} else if written := header.Get("Date"); len(written) <= longestTyped {
 		f["date"] = textValue(strings.ToValidUTF8(markup.OneLine(written), ""))
 	}
-	text, attached, err := in.mailText(r)
-	if err != nil {
-		return record{err: fmt.Errorf("the message is damaged: %w", err)}
+	text := textenc.UnixLineEnds(m.text(entity))
+	if _, parameters, _ := header.ContentType(); parameters["boundary"] != "" {
+		_, epilogue, _ := bytes.Cut(raw, []byte("\n--"+parameters["boundary"]+"--"))
+		in.LeaveOut("texts after the last part of a message", min(len(bytes.TrimSpace(epilogue)), 1))
 	}
-	if len(attached) > 0 {
-		list, _ := json.Marshal(attached)
+	if len(m.attached) > 0 {
+		list, _ := json.Marshal(m.attached)
 		f["attachments"] = value{json: list}
-		in.LeaveOut("attachments", len(attached))
 	}
-	subject, err := r.Header.Subject()
-	if err != nil {
-		subject = r.Header.Get("Subject")
+	subject := strings.TrimSpace(m.decodeHeader(header.Get("Subject")))
+	rec := in.textRecord("mail", cmp.Or(subject, path.Base(in.path)), text, f)
+	id, _, _ := strings.Cut(header.Get("Message-Id"), ">")
+	rec.id = strings.TrimSpace(id[strings.IndexByte(id, '<')+1:])
+	rec.err = m.err
+	if text == "" {
+		rec.err = cmp.Or(m.err, m.damage)
 	}
-	id, _ := r.Header.MessageID()
-	id = cmp.Or(id, strings.Trim(r.Header.Get("Message-Id"), "<> "))
-	rec := in.textRecord("mail", cmp.Or(strings.TrimSpace(subject), path.Base(in.path)), text, f)
-	rec.id = id
 	rec.isFile = false
 	rec.sections = split.TextSections
 	if len(in.Text) == 0 {
@@ -163,58 +185,126 @@ func (in *input) message(raw []byte) record {
 	return rec
 }
 
-// mailText returns the text of a message and the file names of its attachments. It prefers plain text to HTML.
-func (in *input) mailText(r *mail.Reader) (text string, attached []string, err error) {
-	var page string
-	for parts := 0; ; parts++ {
-		if parts > maxMailParts {
-			return "", nil, fmt.Errorf("it has more than %d parts", maxMailParts)
+// words decodes the encoded words of headers, such as =?koi8-r?q?…?=. It has no state.
+var words = mime.WordDecoder{CharsetReader: func(name string, r io.Reader) (io.Reader, error) {
+	_, enc, err := textenc.Lookup(name)
+	return enc.NewDecoder().Reader(r), err
+}}
+
+// headerText returns a header in UTF-8. Headers can't declare their encoding, so it is that of the first part.
+func (m *mailReader) headerText(header string) string {
+	if !utf8.ValidString(header) {
+		header = m.decode([]byte(header), m.charset)
+	}
+	return latinWord.ReplaceAllString(header, "=?windows-1252?")
+}
+
+// decodeHeader is like headerText, and also decodes the encoded words, unless their charset is unknown.
+func (m *mailReader) decodeHeader(header string) string {
+	header = m.headerText(header)
+	decoded, _ := words.DecodeHeader(header)
+	return strings.ToValidUTF8(cmp.Or(decoded, header), "\uFFFD")
+}
+
+func (m *mailReader) decode(raw []byte, charset string) string {
+	text, _, err := textenc.DecodeDeclared(raw, charset, m.Encoding)
+	m.err = cmp.Or(m.err, err)
+	return text
+}
+
+// text returns the text of a part and of the parts inside it. It counts those that have none.
+func (m *mailReader) text(part *message.Entity) string {
+	kind, parameters, _ := part.Header.ContentType()
+	if parts := part.MultipartReader(); parts != nil {
+		return m.joinParts(parts, kind == "multipart/alternative")
+	}
+	disposition, file, _ := part.Header.ContentDisposition()
+	isText := kind == "" || strings.HasPrefix(strings.ToLower(kind), "text/")
+	if disposition == "attachment" || !isText {
+		if disposition != "inline" { // otherwise it is a picture in the text
+			name := m.decodeHeader(cmp.Or(file["filename"], parameters["name"], "without a name"))
+			m.attached = append(m.attached, name)
 		}
-		part, err := r.NextPart()
-		if errors.Is(err, io.EOF) {
+		m.LeaveOut("attachments", 1)
+		return ""
+	}
+	raw, err := io.ReadAll(part.Body)
+	m.noteDamage(err)
+	if kind != "text/html" {
+		return m.decode(raw, parameters["charset"])
+	}
+	page, err := html.Convert(m.decode(raw, cmp.Or(parameters["charset"], html.Charset(raw))), m.Remarks)
+	m.noteDamage(err)
+	return page.Text
+}
+
+const damagedMail = "damaged or missing parts of messages"
+
+// noteDamage counts a part that can't be read to its end, if err isn't nil.
+func (m *mailReader) noteDamage(err error) {
+	if err != nil {
+		m.LeaveOut(damagedMail, 1)
+		m.damage = fmt.Errorf("the message is damaged: %w", err)
+	}
+}
+
+// joinParts returns the texts of all parts, or the best of them if they are alternatives.
+func (m *mailReader) joinParts(parts message.MultipartReader, areAlternatives bool) string {
+	var texts []string
+	for m.err == nil {
+		part, err := parts.NextPart()
+		if part == nil {
+			if err != io.EOF { //nolint:errorlint // the library wraps io.EOF if the last boundary is missing
+				m.noteDamage(err)
+			}
 			break
 		}
+		m.parts++
+		if m.parts > maxMailParts {
+			m.err = fmt.Errorf("the message has more than %d parts", maxMailParts)
+		}
 		if message.IsUnknownEncoding(err) { // such as x-uuencode; the parts after it can still be read
-			in.LeaveOut("parts of messages in an unknown transfer encoding", 1)
+			m.LeaveOut("parts of messages in an unknown transfer encoding", 1)
 			continue
 		}
-		if part == nil {
-			if text == "" && page == "" {
-				return "", nil, err
-			}
-			break // the end is missing
-		}
-		if attachment, ok := part.Header.(*mail.AttachmentHeader); ok {
-			name, _ := attachment.Filename()
-			attached = append(attached, cmp.Or(name, "without a name"))
-			continue
-		}
-		kind, _, _ := part.Header.(*mail.InlineHeader).ContentType()
-		if !strings.HasPrefix(kind, "text/") && kind != "" {
-			in.LeaveOut("attachments", 1)
-			continue
-		}
-		raw, err := io.ReadAll(part.Body)
-		if err != nil && len(raw) == 0 {
-			return "", nil, err
-		}
-		body, _, err := Decode(raw, "")
-		if err != nil {
-			return "", nil, err
-		}
-		switch {
-		case kind == "text/html":
-			page += body
+		text := m.text(part)
+		switch kind, _, _ := part.Header.ContentType(); {
 		case strings.TrimSpace(text) == "":
-			text = body
-		case strings.TrimSpace(body) != "":
-			text += "\n\n" + body
+		case !areAlternatives || len(texts) == 0:
+			texts = append(texts, text)
+		default:
+			texts[0] = m.better(texts[0], text, kind != "text/calendar")
 		}
 	}
-	if strings.TrimSpace(text) == "" && page != "" {
-		var doc markup.Document
-		doc, err = html.Convert(page, in.Remarks)
-		text = doc.Text
+	return strings.Join(texts, "\n\n")
+}
+
+// better returns the first of two versions of a text, which is the plainer one, unless the second says clearly more.
+// It counts the other version if that has words of its own.
+func (m *mailReader) better(first, second string, secondIsText bool) string {
+	onlyInFirst, _ := wordsNotIn(first, second)
+	onlyInSecond, all := wordsNotIn(second, first)
+	if secondIsText && onlyInSecond > max(onlyInFirst, all/10) {
+		m.LeaveOut(otherVersions, min(onlyInFirst, 1))
+		return second
 	}
-	return textenc.UnixLineEnds(text), attached, err
+	m.LeaveOut(otherVersions, min(onlyInSecond, 1))
+	return first
+}
+
+const otherVersions = "alternative versions of messages"
+
+// wordsNotIn counts the words of a text that another text lacks, and all its words.
+func wordsNotIn(text, other string) (missing, all int) {
+	known := map[string]bool{}
+	for word := range strings.FieldsFuncSeq(strings.ToLower(other), isSeparator) {
+		known[word] = true
+	}
+	for word := range strings.FieldsFuncSeq(strings.ToLower(text), isSeparator) {
+		all++
+		if !known[word] {
+			missing++
+		}
+	}
+	return missing, all
 }

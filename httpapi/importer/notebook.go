@@ -20,7 +20,7 @@ var languageName = regexp.MustCompile(`^[A-Za-z0-9]{0,32}$`)
 
 // readNotebook reads the text and the code of a Jupyter notebook.
 func readNotebook(in *input, yield func(record) bool) error {
-	raw, err := in.all(limit.MaxMarkup)
+	raw, err := in.all(limit.MaxMarkup, nil)
 	if err != nil {
 		return err
 	}

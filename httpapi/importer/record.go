@@ -381,9 +381,6 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 		rec.text = doc.ID
 		in.Note("a row's id is stored as its text, because there is no other; --text names a field for it")
 	}
-	if err := errors.Join(in.checkText(rec.text), in.checkText(doc.Title)); err != nil {
-		return doc, err
-	}
 	if !rec.isFile {
 		own := rec.fields.created(in.Dates)
 		if at := cmp.Or(own.at, rec.created); !at.IsZero() {

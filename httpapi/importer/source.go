@@ -100,7 +100,8 @@ type Options struct {
 	// Target is the size of snippets in bytes, and Window the number of tokens that the collection's model reads. See
 	// SplitOptions.
 	Target, Window int
-	// Encoding is the character encoding of files that are not Unicode, see Decode.
+	// Encoding is the character encoding of a file without a byte order mark; "" means the one that it declares, or
+	// else UTF-8. In a folder, an archive or a mailbox, it is only for what isn't valid in those. See ErrEncoding.
 	Encoding string
 	// Kind is the kind of all files; "" recognises each by its name and content. See Kinds.
 	Kind string
@@ -442,7 +443,7 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		return f.fileError(name, err)
 	}
 	switch {
-	case f.single && in.blank(head):
+	case f.single && len(head) < headBytes && len(bytes.TrimSpace(in.preview(head))) == 0:
 		return nil // the export of an empty collection
 	case isTar(head):
 		return f.tar(in, depth+1)

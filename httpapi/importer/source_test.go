@@ -2,9 +2,6 @@ package importer
 
 import (
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -122,7 +119,7 @@ not json
 {"id":"b","contents":"x"}
 {"content":"no id"}
 {"id":"c","content":["x","y"]} {"id":"d"}
-{"id":"f","content":"`+"Z\xfcrich"+`"}
+{"id":"f","content":"cut off
 {"id":"e","content":"last line has no end"}`, Options{})
 	var got []string
 	for _, item := range items {
@@ -134,55 +131,6 @@ not json
 	}
 	if want := "a:1 error:3 b:4 error:5 error:6 error:7 e:8"; strings.Join(got, " ") != want {
 		t.Errorf("got %v, want %s", got, want)
-	}
-}
-
-func TestFolderConvertsEncodings(t *testing.T) {
-	dir := t.TempDir()
-	for name, text := range map[string]string{
-		"1-utf8.txt":    "\xef\xbb\xbfZürich",
-		"2-latin1.txt":  "Z\xfcrich",
-		"3-windows.txt": "\x84Z\xfcrich\x93 \x80",
-		"4-le.txt":      "\xff\xfeZ\x00\xfc\x00",
-		"5-be.txt":      "\xfe\xff\x00Z\x00\xfc",
-		"6-binary.txt":  "a\x00\x01\x02",
-		"7-other.txt":   "\x81\x8d\xff",
-		"8-cut.txt":     "Zürich – Genf\xc3",
-		"9-french.txt":  "\xab caf\xe9\xa0\xbb, \xe9t\xe9", // é, a no-break space and » look like a rune
-		"a.PNG":         "", "b.png": "", ".hidden.txt": "", "LICENSE": "",
-	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	source, err := Open(dir, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got []string
-	for _, item := range collect(t, source) {
-		if item.Err != nil {
-			got = append(got, "error")
-			continue
-		}
-		got = append(got, item.Doc.Content[0]+"/"+item.From)
-	}
-	want := "Zürich/ Zürich/windows-1252 „Zürich“ €/windows-1252 Zü/utf-16 Zü/utf-16 " +
-		"error error error « café\u00a0», été/windows-1252"
-	if strings.Join(got, " ") != want {
-		t.Errorf("got  %s\nwant %s", strings.Join(got, " "), want)
-	}
-	if got := fmt.Sprint(source.PassedOver); got != "map[.png:2 hidden:1 no extension:1]" {
-		t.Errorf("passed over %s", got)
-	}
-	if _, err := Open(dir, Options{Encoding: "klingon"}); err == nil {
-		t.Error("no error for an unknown encoding")
-	}
-	if text, _, err := Decode([]byte("Z\x00u\x00"), "utf-16le"); err != nil || text != "Zu" {
-		t.Errorf("UTF-16 without a byte order mark: %q, %v", text, err)
-	}
-	if text, from, err := Decode([]byte("\xfa\xd2\xc9"), "koi8-r"); err != nil || text != "Зри" || from != "koi8-r" {
-		t.Errorf("koi8-r: %q, %q, %v", text, from, err)
 	}
 }
 

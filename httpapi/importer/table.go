@@ -251,10 +251,7 @@ func (in *input) checkTextColumn(l *layout) error {
 	if in.hasTextColumn(l.names) || in.canGuessText(l) || in.hasTextInJSON(l) {
 		return nil
 	}
-	guess := Guessed(in.from)
-	if guess != "" {
-		guess = ". It is " + guess
-	}
+	guess := ""
 	if len(in.Text) > 0 {
 		return fmt.Errorf("there is no field %q for --text; the fields are %s%s",
 			in.Text[0], strings.Join(l.names, ", "), guess)
@@ -320,7 +317,10 @@ func lineEndBytes(text []byte) []byte { return []byte(textenc.UnixLineEnds(strin
 
 // readTable reads a CSV file. Its layout and the formats of its columns come from its first sampleBytes.
 func readTable(in *input, yield func(record) bool) error {
-	r := in.lines(sampleBytes)
+	r, err := in.lines(sampleBytes)
+	if err != nil {
+		return err
+	}
 	head, err := r.Peek(sampleBytes)
 	if err != nil && !errors.Is(err, io.EOF) {
 		return err

@@ -2,7 +2,6 @@ package importer
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"path"
@@ -32,7 +31,10 @@ func (in *input) textRecord(format, title, text string, f fields) record {
 
 // readText reads plain text. A file beyond limit.MaxTextFile is cut into several documents, at a paragraph if possible.
 func readText(in *input, yield func(record) bool) error {
-	r := in.lines(headBytes)
+	r, err := in.lines(headBytes)
+	if err != nil {
+		return err
+	}
 	rest := ""
 	for part := 1; ; part++ {
 		more, err := io.ReadAll(io.LimitReader(r, int64(limit.MaxTextFile-len(rest))))
@@ -40,9 +42,6 @@ func readText(in *input, yield func(record) bool) error {
 			return err
 		}
 		text := rest + string(more)
-		if strings.ContainsRune(text, 0) {
-			return errors.New("it has NUL characters, so it is no text")
-		}
 		rest = ""
 		if len(text) == limit.MaxTextFile {
 			at := strings.LastIndex(text, "\n\n")
@@ -70,7 +69,7 @@ func readText(in *input, yield func(record) bool) error {
 }
 
 func readMarkdown(in *input, yield func(record) bool) error {
-	text, err := in.all(limit.MaxMarkup)
+	text, err := in.all(limit.MaxMarkup, nil)
 	if err != nil {
 		return err
 	}

@@ -8,8 +8,7 @@ import (
 // forAPI rewrites the importer's advice, which names flags of snipctl, for a client of the HTTP API. Where the API has
 // no such parameter, the advice is to change the file.
 var forAPI = strings.NewReplacer(
-	"name its encoding with --encoding", "save it as UTF-8",
-	"name the file's encoding with --encoding", "save it as UTF-8",
+	"name its encoding with --encoding", "name its encoding with the parameter encoding",
 	"rename it, or name its format with --kind", "send it with a name that has the right extension",
 	"say --kind text", "send it with a name that ends in .txt",
 	"say --dates ", "write dates as 2024-01-31, or send dates=",

@@ -26,7 +26,7 @@ func TestAdviceNamesParameters(t *testing.T) {
 		{"f.csv", "text,n\nx,\"1,234\"\n", importer.Options{}, "decimals=point"},
 		{"f.csv", "a,b\n1,2\n", importer.Options{InFolder: true}, "send this file by itself"},
 		{"f.csv", "text,d\nx,01/02/2024\n", importer.Options{InFolder: true}, "send this file by itself"},
-		{"f.txt", "caf\xe9", importer.Options{}, "save it as UTF-8"},
+		{"f.txt", "caf\xe9", importer.Options{}, "name its encoding with the parameter encoding"},
 		{"f.docx", "text", importer.Options{}, "the right extension"},
 	} {
 		var said []string

@@ -68,7 +68,6 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	if err := flags.Parse(args); err != nil {
 		f.T.Fatal(err)
 	}
-	o.Encoding = importer.DefaultEncoding
 	if kind, id, ok := strings.Cut(*owner, "/"); ok {
 		o.Owner = &wire.Owner{Type: kind, ID: id}
 	}

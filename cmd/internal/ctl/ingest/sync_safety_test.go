@@ -339,7 +339,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		if err != nil {
 			f.T.Fatal(err)
 		}
-		options := importer.Options{Target: importer.DefaultTarget, Encoding: importer.DefaultEncoding}
+		options := importer.Options{Target: importer.DefaultTarget}
 		hashes := options.Hashes(files[0])
 		for i, doc := range f.Documents()[:2] {
 			nodetest.Request(f.T, "PUT", f.URL()+"/docs/"+doc.ID,

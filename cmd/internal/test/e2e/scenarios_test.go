@@ -228,7 +228,7 @@ func whatIsStored(t *testing.T) []fileScenario {
 				"zab.html":    "<title>Zab</title><nav>Home</nav><p>Epochs grow.",
 				"word.html":   "<title>Untitled</title><p>A word.",
 				"sum.py":      "def sum(a, b):\n    return a + b\n",
-				"café.txt":    "Un caf\xe9.",
+				"café.txt":    "Un café.",
 			},
 			want: []wantedDocument{
 				{id: "raft.md", title: "Raft", metadata: `{"format":"markdown","lang":"en","path":"raft.md"}`},

@@ -33,6 +33,22 @@ func FromXHTML(page string) string {
 	return strings.ReplaceAll(selfClosing.ReplaceAllString(page, "<$1$2></$1>"), "</br>", "")
 }
 
+// charsetTag matches the three tags that declare an encoding.
+var charsetTag = regexp.MustCompile(`(?i)\A<(?:meta(?:\s+[\w-]+=(?:"[^"]*"|[^\s"']+))*\s+charset|` +
+	`meta\s[^>]*;\s*charset|\?xml\s[^>]*encoding)\s*=\s*["']?([\w:.-]+)`)
+
+// Charset returns the encoding that a page declares anywhere before its body, or "".
+func Charset(page []byte) string {
+	tokens := html.NewTokenizer(bytes.NewReader(page))
+	for tokens.Next() != html.ErrorToken && !bytes.HasPrefix(tokens.Raw(), []byte("<body")) {
+		// A page in which the declaration can be read as ASCII isn't UTF-16, whatever it says.
+		if m := charsetTag.FindSubmatch(tokens.Raw()); m != nil && !bytes.HasSuffix(m[1], []byte("-16")) {
+			return string(m[1])
+		}
+	}
+	return ""
+}
+
 // LinkedFiles gives the files that a page refers to, by their addresses.
 type LinkedFiles interface {
 	StyleSheet(href string) StyleSheet

@@ -256,12 +256,12 @@ func (c *Container) elements(part string, names ...string) iter.Seq[*element] {
 
 // scanXML streams XML. For each outermost element that has one of the names, it builds the tree and yields it.
 func scanXML(r io.Reader, names []string, yield func(*element) bool) error {
-	guard := &limit.Reader{R: textenc.UTF8(r)}
+	guard := &limit.Reader{R: textenc.Unchecked(r, "")}
 	dec := xml.NewDecoder(guard)
 	dec.Entity = xml.HTMLEntity
 	dec.CharsetReader = func(label string, r io.Reader) (io.Reader, error) {
 		if strings.HasPrefix(strings.ToLower(label), "utf-16") {
-			return r, nil // UTF8 has converted it
+			return r, nil // Unchecked has converted it
 		}
 		return charset.NewReaderLabel(label, r)
 	}

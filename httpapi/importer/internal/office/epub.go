@@ -14,7 +14,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
 
-// ReadEPUB reads the chapters of a book in reading order. encoding is that of chapters that aren't Unicode.
+// ReadEPUB reads the chapters of a book in reading order. encoding is that of chapters that aren't UTF-8
+// and declare none.
 func ReadEPUB(c *Container, encoding string) (markup.Document, error) {
 	root := ""
 	for e := range c.elements("META-INF/container.xml", "rootfile") {
@@ -72,7 +73,7 @@ func (b *book) page(part string) (text string) {
 		if len(raw) > limit.MaxMarkup {
 			return limit.ErrTooMuchText
 		}
-		text, _, err = textenc.Decode(raw, b.encoding)
+		text, _, err = textenc.DecodeDeclared(raw, html.Charset(raw), b.encoding)
 		return err
 	})
 	return text

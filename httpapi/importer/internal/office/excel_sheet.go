@@ -125,7 +125,7 @@ func (s *Sheet) readEnd(links map[string]link) {
 
 // afterRows returns the XML that follows the rows of a sheet. It skips them many times as fast as a parser.
 func afterRows(sheet io.Reader) io.Reader {
-	r := bufio.NewReader(textenc.UTF8(sheet))
+	r := bufio.NewReader(textenc.Unchecked(sheet, ""))
 	for {
 		tag, err := r.ReadSlice('<')
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {

@@ -1,7 +1,9 @@
 package textenc
 
 import (
+	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -9,140 +11,108 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/htmlindex"
 	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
 
-// DefaultEncoding is assumed for text that is not Unicode. It is a superset of Latin-1's printable characters.
-const DefaultEncoding = "windows-1252"
+// BOM is a byte order mark in UTF-8.
+const BOM = "\uFEFF"
 
-// ErrDamaged is the error for text that is mostly UTF-8 but has some invalid bytes.
-var ErrDamaged = errors.New("UTF-8 with invalid bytes")
+// ErrInvalid is the error for bytes that are no text in the encoding in which they are read.
+var ErrInvalid = errors.New("name its encoding with --encoding, such as windows-1252 for a file from Excel")
 
-// Decode converts text to UTF-8. It detects UTF-8 and UTF-16; anything else is read in the named encoding (those
-// that browsers know; "" means DefaultEncoding). from is the encoding that was converted, "" for UTF-8. An error
-// means that the input is not text, or is in another encoding.
-func Decode(raw []byte, named string) (text, from string, err error) {
-	var enc encoding.Encoding
-	switch {
-	case DetectUTF16(raw) != nil:
-		from = "utf-16"
-		enc = DetectUTF16(raw)
-	case utf8.Valid(raw) && !bytes.Contains(raw, []byte{0}):
-		return strings.TrimPrefix(string(raw), "\uFEFF"), "", nil
-	default:
-		if from, enc, err = Lookup(named); err != nil {
-			return "", "", err
-		}
-		// The default is only a guess. Applied to damaged UTF-8, it would garble every valid non-ASCII character.
-		if at, damaged := damagedUTF8(raw); damaged && from == DefaultEncoding {
-			return "", "", fmt.Errorf("it is %w, the first at offset %d", ErrDamaged, at)
-		}
-	}
-	decoded, err := enc.NewDecoder().Bytes(raw)
-	if err != nil {
-		return "", "", fmt.Errorf("read it as %s: %w", from, err)
-	}
-	if bytes.ContainsFunc(decoded, NeverInText) {
-		return "", "", fmt.Errorf("it is neither UTF-8 nor %s", from)
-	}
-	return string(decoded), from, nil
-}
-
-// UTF8 removes a byte order mark. If the mark indicates UTF-16, the text is converted to UTF-8.
-func UTF8(r io.Reader) io.Reader {
-	return transform.NewReader(r, unicode.BOMOverride(transform.Nop))
-}
-
-// damagedUTF8 reports whether most of what isn't ASCII is valid UTF-8, as in a file that was truncated or put
-// together from several. at is the offset of the first invalid byte.
-func damagedUTF8(raw []byte) (at int, damaged bool) {
-	var valid, invalid int
-	if bytes.HasPrefix(raw, []byte(BOM)) {
-		valid = len(raw) // the mark outweighs any number of invalid bytes
-	}
-	for i := 0; i < len(raw); {
-		r, size := utf8.DecodeRune(raw[i:])
-		switch {
-		case r == utf8.RuneError && size == 1:
-			if invalid == 0 {
-				at = i
-			}
-			invalid++
-		case size > 1:
-			valid++
-		}
-		i += size
-	}
-	return at, invalid > 0 && valid > invalid
-}
-
-// NeverInText reports whether a rune is a sign of a wrong encoding: the replacement character, NUL, or a C1 control
-// character.
-func NeverInText(r rune) bool {
-	isC1 := r >= 0x80 && r < 0xa0
-	return r == utf8.RuneError || r == 0 || isC1
-}
-
-// Lookup returns the canonical name of an encoding, and the encoding. "" means DefaultEncoding.
+// Lookup returns the encoding that browsers know by a name, and its canonical name. For UTF-8 and "", that name is "",
+// and the encoding changes nothing. So it is with an error.
 func Lookup(name string) (string, encoding.Encoding, error) {
-	if name == "" {
-		name = DefaultEncoding
-	}
-	enc, err := htmlindex.Get(name)
+	enc, err := htmlindex.Get(cmp.Or(name, "utf-8"))
 	if err != nil { // IANA also has the DOS code pages, which spreadsheets still write
 		if enc, err := ianaindex.IANA.Encoding(name); err == nil && enc != nil {
 			return strings.ToLower(name), enc, nil
 		}
-		return "", nil, fmt.Errorf(
+		return "", encoding.Nop, fmt.Errorf(
 			"there is no encoding %q; try windows-1252, cp850, iso-8859-2, koi8-r, shift_jis or gbk", name)
+	}
+	if enc == unicode.UTF8 {
+		return "", encoding.Nop, nil
 	}
 	canonical, err := htmlindex.Name(enc)
 	return canonical, enc, err
 }
 
-// DetectUTF16 returns the encoding of text in UTF-16: with a byte order mark, or with so many Latin letters that every
-// other byte is zero. Else it returns nil.
-func DetectUTF16(raw []byte) encoding.Encoding {
-	if bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff")) {
-		return unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM)
-	}
-	const enough = 8 // bytes; fewer are no evidence
-	var zeros [2]int // at even and at odd offsets
-	head := raw[:min(len(raw), 1<<10)]
-	for i, b := range head {
-		if b == 0 {
-			zeros[i%2]++
-		}
-	}
-	most := len(head) / 2 * 3 / 4 // three quarters of the code units
-	switch {
-	case len(head) < enough:
-	case zeros[1] >= most && zeros[0] == 0:
-		return unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
-	case zeros[0] >= most && zeros[1] == 0:
-		return unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
-	}
-	return nil
+// Unchecked converts text to UTF-8 from the encoding of its byte order mark, or else from the named one.
+func Unchecked(r io.Reader, name string) io.Reader {
+	_, enc, _ := Lookup(name)
+	return transform.NewReader(r, unicode.BOMOverride(enc.NewDecoder()))
 }
 
-// WholeRunes removes an incomplete last character from head, the first bytes of a file.
-func WholeRunes(head []byte) []byte {
-	if DetectUTF16(head) != nil {
-		return head[:len(head)/2*2]
+// NewReader is like Unchecked, but fails with ErrInvalid. from is the encoding that is converted, "" for UTF-8.
+func NewReader(r io.Reader, name string) (text io.Reader, from string) {
+	raw := bufio.NewReader(r)
+	head, _ := raw.Peek(len(BOM)) // an error comes again with the next read
+	from, _, _ = Lookup(name)
+	switch {
+	case bytes.HasPrefix(head, []byte(BOM)):
+		from = ""
+	case bytes.HasPrefix(head, []byte("\xff\xfe")), bytes.HasPrefix(head, []byte("\xfe\xff")):
+		from = "utf-16"
 	}
-	for at := len(head) - 1; at >= 0 && at >= len(head)-utf8.UTFMax; at-- {
-		if utf8.RuneStart(head[at]) {
-			if !utf8.FullRune(head[at:]) {
-				return head[:at]
-			}
+	return transform.NewReader(Unchecked(raw, name), &validator{from: from}), from
+}
+
+// Decode is NewReader for a whole text.
+func Decode(raw []byte, name string) (text, from string, err error) {
+	r, from := NewReader(bytes.NewReader(raw), name)
+	var out strings.Builder
+	out.Grow(len(raw))
+	_, err = io.Copy(&out, r)
+	return out.String(), from, err
+}
+
+// DecodeDeclared decodes a page or a part of a message in the encoding that it declares. Declarations outlive
+// conversions, so a text that isn't valid in that encoding is read as UTF-8, or else in the named one.
+func DecodeDeclared(raw []byte, declared, named string) (text, from string, err error) {
+	_, enc, _ := Lookup(declared)
+	_, acceptsAnything := enc.(*charmap.Charmap)
+	names := []string{declared, "", named}
+	if acceptsAnything {
+		names = []string{"", declared, named}
+	}
+	for _, name := range names {
+		if text, from, err = Decode(raw, name); err == nil {
 			break
 		}
 	}
-	return head
+	return text, from, err
 }
 
-// BOM is a byte order mark in UTF-8.
-const BOM = "\uFEFF"
+// validator passes UTF-8 through, until it meets a sign of the wrong encoding.
+type validator struct {
+	transform.NopResetter
+	from  string
+	lines int
+}
+
+func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = encoding.UTF8Validator.Transform(dst, src, atEOF)
+	valid := dst[:nDst]
+	// UTF-16 and ISO-2022-JP can pass for UTF-8, but have these control characters.
+	for _, sign := range []string{"\x00", "\x1b$B"} {
+		valid, _, _ = bytes.Cut(valid, []byte(sign))
+	}
+	if v.from != "" {
+		if at := bytes.IndexFunc(valid, isUnassigned); at >= 0 {
+			valid = valid[:at]
+		}
+	}
+	v.lines += bytes.Count(valid, []byte("\n"))
+	if len(valid) < nDst || errors.Is(err, encoding.ErrInvalidUTF8) {
+		return 0, 0, fmt.Errorf("line %d is not valid %s text; %w", v.lines+1, cmp.Or(v.from, "UTF-8"), ErrInvalid)
+	}
+	return nDst, nSrc, err
+}
+
+// isUnassigned reports whether decoders write a rune for a byte that has no letter: U+FFFD, or a C1 control character.
+func isUnassigned(r rune) bool { return r == utf8.RuneError || r >= 0x80 && r < 0xa0 }

@@ -1,5 +1,5 @@
 // Package textenc converts text to UTF-8 with Unix line ends.
 //
-//	decode.go  detecting and converting encodings
+//	decode.go  converting encodings
 //	lines.go   converting and counting line ends
 package textenc
