@@ -85,8 +85,6 @@ func TestASweepEndsWithTheLastOldTombstones(t *testing.T) {
 	c := newTestCluster(t)
 	leader := c.start("n1", 1)
 	c.allReady()
-	leader.sm.upgrade(command.PurgeLevel)
-	leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // the first level with tombstones
 	commands := 0
 	sweeper := *leader.leadership
 	sweeper.expired = func(context.Context, int64) (*command.Command, error) {
@@ -122,8 +120,6 @@ func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
 		}
 		leader := c.start("n1", 1)
 		c.allReady()
-		leader.sm.upgrade(command.PurgeLevel)
-		leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // a level that has this deletion
 		commands := 0
 		sweeper := *leader.leadership
 		sweeper.expired = func(context.Context, int64) (*command.Command, error) {
@@ -152,8 +148,6 @@ func TestASweepLeavesABacklogOfTombstonesToTheNext(t *testing.T) {
 	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 	leader := c.start("n1", 1)
 	c.allReady()
-	leader.sm.upgrade(command.PurgeLevel)
-	leader.sm.get(func(s *machineState) { s.Level = command.PurgeLevel }) // the first level with tombstones
 	commands := 0
 	sweeper := *leader.leadership
 	sweeper.expired = func(context.Context, int64) (*command.Command, error) {

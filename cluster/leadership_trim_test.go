@@ -75,10 +75,6 @@ func TestTheLeaderTrimsForTheDiskOfAFollower(t *testing.T) {
 		}
 	}
 	c.three()
-	for _, n := range c.running() {
-		n.sm.upgrade(command.PurgeLevel)
-		n.sm.get(func(s *machineState) { s.Level = command.PurgeLevel })
-	}
 	follower := disks[c.follower().id]
 	waitFor(t, "the limit is a tenth of the disks", func() bool { return limit.Load() == large/10 })
 	follower.size.Store(small)

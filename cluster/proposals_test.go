@@ -279,8 +279,7 @@ func TestCommandsOfOtherShardsAreChecked(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
-	newer := put("d", "x")
-	newer.GetMutation().Place = &command.Place{}
+	newer := &command.Command{Op: &command.Command_MoveKeys{MoveKeys: &command.MoveKeys{ClockMs: 1}}}
 	for name, test := range map[string]struct {
 		command *command.Command
 		want    error

@@ -49,6 +49,8 @@ type roster struct {
 	takeoverTimeout time.Duration
 	// duplicate is another node with this one's id, if one was seen.
 	duplicate atomic.Pointer[duplicate]
+	// oldMembers lists the members that watchOldMembers has last found.
+	oldMembers atomic.Pointer[string]
 
 	mu     sync.Mutex // guards moved and silent
 	moved  map[string]move

@@ -211,6 +211,7 @@ func (g *Group) startRaft() error {
 	g.tasks.run(g.diskRole.run)
 	g.tasks.run(g.succession.run)
 	g.tasks.run(g.compareClocks)
+	g.tasks.run(g.roster.watchOldMembers)
 	g.tasks.run(g.proposals.watchTransfer)
 	g.tasks.run(g.proposals.run)
 

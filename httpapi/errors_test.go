@@ -91,6 +91,13 @@ func TestAWriteThatNeedsTheNewReleaseSaysSo(t *testing.T) {
 	}
 }
 
+func TestANodeWithOldDataSaysWhatItWaitsFor(t *testing.T) {
+	e := apierr.Translate(fmt.Errorf("%w: details", contract.ErrOldData))
+	if e.Code != wire.CodeNotReady || !strings.Contains(e.Detail, "upgrade all nodes") {
+		t.Errorf("the answer is %s: %s", e.Code, e.Detail)
+	}
+}
+
 func TestEveryOutcomeHasAStatus(t *testing.T) {
 	for number, name := range command.Outcome_name {
 		o := command.Outcome(number)

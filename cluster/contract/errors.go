@@ -24,6 +24,8 @@ var (
 	// ErrReplaced: another cluster with the same data has taken the place of this node's cluster. It is an
 	// ErrNotReady.
 	ErrReplaced = fmt.Errorf("%w: its cluster was replaced", ErrNotReady)
+	// ErrOldData: a shard's format level is still below the one at which nodes serve. It is an ErrNotReady.
+	ErrOldData = fmt.Errorf("%w: its shard has data of an older release", ErrNotReady)
 	// ErrShutdown: this node is stopping.
 	ErrShutdown = notApplied("this node is stopping")
 	// ErrTooStale: a bounded read could not be served in time.

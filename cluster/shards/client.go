@@ -1,11 +1,9 @@
 package shards
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -112,6 +110,9 @@ func (cl *shardClient) onPropose(ctx context.Context, body []byte) ([]byte, erro
 	if err != nil {
 		return nil, err
 	}
+	if err := cl.refuseOldCaller(ctx); err != nil {
+		return nil, err
+	}
 	list, err := outbox.DecodeRequest(body)
 	if err != nil {
 		return nil, err
@@ -192,29 +193,6 @@ func (cl *shardClient) observeIndex(shard string, index uint64) {
 	if shard != cl.o.Name {
 		cl.remote(shard).observe(index)
 	}
-}
-
-// requireLevel returns nil if all shards have reached a format level. If a shard is below it, the error wraps
-// command.ErrLevel. Failing that, a shard that doesn't respond causes a *contract.ShardError. The shards are asked in
-// parallel, so that waiting for one doesn't hide another's low level.
-func (cl *shardClient) requireLevel(ctx context.Context, level uint32) error {
-	names := liveShards(cl.catalog.current())
-	old := make([]error, len(names))
-	silent := make([]error, len(names))
-	var wait sync.WaitGroup
-	for i, name := range names {
-		wait.Go(func() {
-			now, _ := cl.o.State.Level()
-			if name != cl.o.Name {
-				now, silent[i] = cl.fetchLevel(ctx, name)
-			}
-			if silent[i] == nil && now < level {
-				old[i] = fmt.Errorf("shards: shard %s: %w", name, command.ErrLevel)
-			}
-		})
-	}
-	wait.Wait()
-	return cmp.Or(cmp.Or(old...), cmp.Or(silent...))
 }
 
 // fetchLevel asks another shard for its format level.

@@ -44,6 +44,9 @@ func (r *remoteShard) unavailable(err error) error {
 		return fmt.Errorf("shards: shard %s: %w", r.name, err)
 	}
 	down := &contract.ShardError{Shard: r.name, Why: "of which no node answers"}
+	if errors.Is(err, contract.ErrOldData) {
+		down.Why = "which has data of an older release: upgrade and start all its nodes"
+	}
 	if awaited := findShard(r.client.catalog.current(), r.name).GetAwaitedMs(); awaited != 0 {
 		down.Why = "which must be restored to " + formatTime(awaited) + " first"
 	}

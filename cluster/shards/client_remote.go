@@ -44,6 +44,8 @@ type remoteShard struct {
 	seenIndex atomic.Uint64
 	// missingUntil is the time, in Unix nanoseconds, until which probes of the shard are quick: see probe.
 	missingUntil atomic.Int64
+	// hasBaseLevel is set once a node of the shard has reported command.BaseLevel or more.
+	hasBaseLevel atomic.Bool
 	// released queues the views that the shard's nodes no longer need to keep for this node.
 	released releases
 	// watch wakes the consumers on this node that wait for changes in the shard.
@@ -212,7 +214,9 @@ func (r *remoteShard) callInOrder(
 	ctx context.Context, nodes []*command.Member, send nodeCall, route string, body []byte, readOnly bool,
 ) (response []byte, node *command.Member, err error) {
 	for _, node = range nodes {
-		response, err = send(ctx, node, route, body)
+		if err = r.checkBaseLevel(ctx, node); err == nil {
+			response, err = send(ctx, node, route, body)
+		}
 		accepted, unanswered := r.classify(ctx, node, err)
 		mayRepeat := unanswered && readOnly
 		if accepted && !mayRepeat {

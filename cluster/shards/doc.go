@@ -27,8 +27,6 @@
 // Work that is done once before or after the scan belongs in migrator.migrate. It must be safe to repeat, because a new
 // leader starts again. Package fsm reads and applies a new kind of data. In this package:
 //
-//   - Raise migrationLevel (migrate_level.go) to the step's format level. Each shard has its own level, and a migration
-//     waits until the source and the targets have this one.
 //   - migrator.transfer must count the rows that the target had already. A recovered shard may serve again after the
 //     first steps without any (duplicatesGone), even if later passes still have duplicates to remove.
 //   - transactions.reportLosses recognizes a migration's mutations.
@@ -40,10 +38,6 @@
 //     and a row in the table of points.go.
 //   - Describe the step under "Slot migration" in PROTOCOLS.md. TestShardsAnswerAsOne compares shards with a single
 //     state machine while slots move, and migrate_faults_test.go makes the network fail during a migration.
-//
-// # A new field of a document
-//
-// Add it to levelFor (migrate_level.go), because a target below the field's format level can't store it.
 //
 // # A new setting of a collection
 //

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -71,23 +73,77 @@ func TestAnOwnersListedDocumentsNeedNoOtherShard(t *testing.T) {
 	b.wantChanged(ownersDeletion("nothing", owners[0]), 0)
 }
 
+// startAtLevel9 starts a shard with the log that it had in a cluster of the shards default, b and c at format level 9.
+// The first owner in b has put the document d, deleted it with the key "before", and put it again. The router of that
+// level stored the key in default.
+func startAtLevel9(t *testing.T, name string, join ...*node) *node {
+	t.Helper()
+	return startNodeWith(t, name, func(n *node) {
+		stored, err := os.ReadFile(filepath.Join("testdata", "level9", name+".bin"))
+		must(t, err)
+		log, err := command.Decode(stored)
+		must(t, err)
+		for _, c := range log.GetCommands() {
+			_, err := n.apply(c)
+			must(t, err)
+		}
+	}, join...)
+}
+
+func TestAShardThatAnUpgradeHasLeftOutExchangesNoData(t *testing.T) {
+	t.Parallel()
+	first := startAtLevel9(t, Default)
+	first.raiseToNewestLevel()
+	b := startAtLevel9(t, "b", first)
+	send := func(from *node, to string) error {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := from.shards.client.proposeTo(ctx, to, contract.Write{}, ownersDeletion("new", "nobody"))
+		return err
+	}
+	eventually(t, "the old shard gets no write", func() error {
+		err := send(first, "b")
+		if contract.Outcome(err) != contract.OutcomeNotApplied || !strings.Contains(fmt.Sprint(err), "upgrade and start") {
+			return fmt.Errorf("got %v", err)
+		}
+		return nil
+	})
+	if err := send(b, Default); !remoteSays(err, contract.ErrOldData) {
+		t.Errorf("the old shard's write got %v", err)
+	}
+	b.raiseToNewestLevel()
+	must(t, send(first, "b"))
+	must(t, send(b, Default))
+}
+
 func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 	t.Parallel()
-	first := startNode(t, Default)
-	b := startNodeWith(t, "b", bootstrapBelowCatalogLevel, first)
-	awaitBalanced(t, []*node{first, b})
-	owner := b.ownersIn("b", 1)[0]
-	b.propose(put("d", "first", owner))
-	b.wantChanged(ownersDeletion("before", owner, "d"), 1)
-
+	first := startAtLevel9(t, Default)
+	first.raiseToNewestLevel()
+	b := startAtLevel9(t, "b", first)
 	b.raiseToNewestLevel()
+	owner := b.ownersIn("b", 1)[0]
+
+	// While c is down, the catalog has no level, and doesn't say when the old keys expire.
+	eventually(t, "the shards know each other's addresses", func() error {
+		for _, n := range []*node{first, b} {
+			if m, _ := findMember(b.shards.catalog.current(), n.id); m.GetRaftAddr() != n.addr {
+				return fmt.Errorf("%s is at %s", n.id, m.GetRaftAddr())
+			}
+		}
+		return nil
+	})
+	if !b.wantChanged(ownersDeletion("before", owner, "d"), 1) {
+		t.Fatal("the request from before the upgrade was applied again")
+	}
+
+	startAtLevel9(t, "c", first).raiseToNewestLevel()
 	eventually(t, "the catalog has the level", func() error {
 		if b.shards.catalog.current().GetLevel() == 0 {
 			return errors.New("not yet")
 		}
 		return nil
 	})
-	b.propose(put("d", "second", owner))
 	if b.wantChanged(ownersDeletion("after", owner, "d"), 1) {
 		t.Error("a new request was replayed")
 	}

@@ -13,7 +13,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -39,19 +38,6 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 			t.Errorf("%s has %d of 60 documents", n.id, docs)
 		}
 	}
-}
-
-// Before a second shard has joined, a routed command must be valid at the format level without sharding. Otherwise a
-// rolling restart with --shard would break the nodes that haven't restarted yet.
-func TestOneShardWritesWhatOtherNodesUnderstand(t *testing.T) {
-	t.Parallel()
-	s := startNodes(t, Default)[0].shards
-	write := &command.Command{Op: &command.Command_Mutation{Mutation: put("d", "text", "a1")}}
-	p, err := s.writes.newPlan(t.Context(), write)
-	must(t, err)
-	m, _ := p.routed(s.catalog.current(), 0)
-	_, err = command.Encode(p.command([]*command.Mutation{m}), storage.UnshardedLevel)
-	must(t, err)
 }
 
 // Random writes at any node have the same results in three shards as in one, and leave the same documents.

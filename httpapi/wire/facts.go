@@ -148,8 +148,7 @@ type Fact struct {
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`
 	// SavedAt is when the fact was last edited, which usually equals updated_at. A fact that was created by a put with
-	// created_at, as in an import, keeps the time of its original until it is edited. That applies to puts from format
-	// level 10 on.
+	// created_at, as in an import, keeps the time of its original until it is edited.
 	SavedAt   Time  `json:"saved_at,omitzero"`
 	ExpiresAt *Time `json:"expires_at,omitempty"`
 	// Relevance is the relevance of the matching snippet, as in a search. It is absent in a list.

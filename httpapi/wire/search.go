@@ -173,7 +173,7 @@ type Hit struct {
 	Title      string          `json:"title"`
 	Owner      *Owner          `json:"owner,omitempty"`
 	Metadata   json.RawMessage `json:"metadata"`
-	// CreatedAt is when the document was created. Nodes of older releases send no times.
+	// CreatedAt is when the document was created.
 	CreatedAt Time `json:"created_at,omitzero"`
 	// UpdatedAt is when the document was last changed.
 	UpdatedAt Time `json:"updated_at,omitzero"`

@@ -32,7 +32,7 @@ func (r VectorReport) Explain() (notes []string) {
 	if r.Reembedded > 0 {
 		notes = append(notes, "the collection's embedder embeds "+counted(r.Reembedded, "text", "texts")+
 			" again, unless it has their vectors: those that were sent may be of another model, title or text, or "+
-			"came with a token for one owner, or during an upgrade or a reembed")
+			"came with a token for one owner, or during a reembed")
 	}
 	if r.OtherModel > 0 {
 		notes = append(notes, counted(r.OtherModel, "vector names", "vectors name")+" another model than the "+
@@ -42,8 +42,7 @@ func (r VectorReport) Explain() (notes []string) {
 	if r.Unidentified > 0 {
 		notes = append(notes, "the collection is changing its model, and "+
 			counted(r.Unidentified, "vector names", "vectors name")+" neither the old one nor the new one. "+
-			"Such vectors count as the old one's, and the switch replaces them. "+
-			"Until an upgrade to format level 11 is finished, they count as the new one's")
+			"Such vectors count as the old one's, and the switch replaces them")
 	}
 	return notes
 }

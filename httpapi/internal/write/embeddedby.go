@@ -115,7 +115,7 @@ func (w *Writer) hasClientVectors(p *Proposal, embedder string) bool {
 }
 
 // resolveProvenance marks the embedders' vectors in the command or leaves them out, and fills p.Vectors. It may be
-// called again for the same proposal. A shard below command.ByEmbedderLevel refuses a command with marks.
+// called again for the same proposal.
 func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 	p.Vectors = wire.VectorReport{}
 	if err := o.findTitles(ctx, p); err != nil {

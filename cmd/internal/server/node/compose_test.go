@@ -14,7 +14,6 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
-	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -65,19 +64,11 @@ func (m *recordingModel) wantTexts(t *testing.T, want ...string) {
 	m.texts = nil
 }
 
-// start starts a node with the model as its embedder "e", and waits until it has raised the format level.
+// start starts a node with the model as its embedder "e".
 func (m *recordingModel) start(t *testing.T, id, dir string, args ...string) (base string, stop func()) {
 	t.Helper()
 	yaml := fmt.Sprintf("embedders: {e: {url: %q, model: org/m, dimensions: 2, embeddings_api: true}}", m.url)
-	base, stop = startWith(t, modelConfig(t, id, dir, yaml, args...))
-	proctest.Eventually(t, "the format level is raised", func() error {
-		status := request[wire.Status](t, "GET", base+"/v1/cluster/status", "")
-		if status.FormatLevel < command.ComposedLevel {
-			return fmt.Errorf("it is %d", status.FormatLevel)
-		}
-		return nil
-	})
-	return base, stop
+	return startWith(t, modelConfig(t, id, dir, yaml, args...))
 }
 
 // oldSnippet is a snippet with the vector [1, 0], as 5a00bf7 has stored it. A collection without an embedder takes it.

@@ -13,11 +13,10 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
-	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// startUpgraded starts a node with a model, and waits until it has raised the format level.
+// startUpgraded starts a node with a model.
 func startUpgraded(t *testing.T, dir, model string, environ ...string) (base string, stop func()) {
 	t.Helper()
 	config, _, err := nodetest.LoadConfig(t, "", environ, "--model", model, "--node-id", "n1", "--data-dir", dir,
@@ -25,15 +24,7 @@ func startUpgraded(t *testing.T, dir, model string, environ ...string) (base str
 	if err != nil {
 		t.Fatal(err)
 	}
-	base, stop = startWith(t, config)
-	proctest.Eventually(t, "the format level is raised", func() error {
-		status := request[wire.Status](t, "GET", base+"/v1/cluster/status", "")
-		if status.FormatLevel < command.ModelSettingsLevel {
-			return fmt.Errorf("it is %d", status.FormatLevel)
-		}
-		return nil
-	})
-	return base, stop
+	return startWith(t, config)
 }
 
 func encoderWith(file string, content berttest.Object) *berttest.Model {
