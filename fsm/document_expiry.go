@@ -128,7 +128,7 @@ func (f *FSM) expiredStep(
 		}
 		next := command.Found(d.unread)
 		e.remove(d)
-		if len(found) > 0 && !e.cost(false).FitsStep() {
+		if len(found) > 0 && !e.cost(0).FitsStep() {
 			break
 		}
 		found = append(found, next)

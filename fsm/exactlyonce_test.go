@@ -21,6 +21,11 @@ func sameAnswer(t *testing.T, first, got *command.Result) {
 	}
 	plain := proto.CloneOf(got)
 	plain.Replayed = false
+	for _, part := range withItems(plain) {
+		if d := part.GetDocument(); d != nil {
+			d.HeaderOmitted = nil // only a replay has it
+		}
+	}
 	if !proto.Equal(plain, first) {
 		t.Errorf("the replay says\n%s\nthe first answer was\n%s", show(plain), show(first))
 	}

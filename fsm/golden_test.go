@@ -188,6 +188,7 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 		"golden-v12-metadata.txt": largeMetadataEntries(),
 
 		"golden-v13-clock.txt": clockEntries(),
+		"golden-v13-brief.txt": briefEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

@@ -69,7 +69,7 @@ func rememberFact(c *call) (_ *reply, err error) {
 		defer cancel()
 		facts.AddSimilar(ctx, s, in.Text, out, func(err error) string { return apierr.Translate(err).Detail })
 	}
-	return &reply{status: http.StatusOK, body: out, complete: addSimilar}, nil
+	return &reply{status: http.StatusOK, body: out, complete: addSimilar}, c.checkIncomplete(out.Incomplete)
 }
 
 // recallFacts searches or lists what is current.
@@ -173,7 +173,7 @@ func forgetFacts(c *call) (_ *reply, err error) {
 	if err != nil {
 		return nil, s.failure(err)
 	}
-	return &reply{status: http.StatusOK, body: out}, nil
+	return &reply{status: http.StatusOK, body: out}, c.checkIncomplete(out.Incomplete)
 }
 
 // ownerOfFacts validates and returns the owner in a request's body. If the body names no owner, it returns the token's

@@ -524,6 +524,9 @@ var fieldLimits = map[string]string{
 
 func atMost(limit int, unit string) string { return fmt.Sprintf("At most %d %s.", limit, unit) }
 
+// lackedByIncomplete are the fields that are absent only from the incomplete response to a retry.
+var lackedByIncomplete = []string{"Document.Title", "Document.Metadata", "Snippet.Content", "Snippet.ContentHash"}
+
 func (d *describer) structSchema(typ reflect.Type) object {
 	ref := schemaRef(typ.Name())
 	if d.schemas[typ.Name()] != nil {
@@ -556,7 +559,8 @@ func (d *describer) structSchema(typ reflect.Type) object {
 			property["description"] = text
 		}
 		properties[name] = property
-		if rest != "omitempty" && rest != "omitzero" {
+		mayBeUnknown := slices.Contains(lackedByIncomplete, field)
+		if rest != "omitempty" && rest != "omitzero" && !mayBeUnknown {
 			required = append(required, name)
 		}
 	}

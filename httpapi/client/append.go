@@ -27,7 +27,7 @@ func (c *Client) AppendSnippets(
 func (c *Client) appendToExisting(
 	ctx context.Context, coll, id string, in wire.SnippetsInput, opts []WriteOption,
 ) (*wire.Document, Meta, error) {
-	return write[wire.Document](ctx, c, http.MethodPost, path("collections", coll, "docs", id, "snippets"), in, opts)
+	return c.writeDocument(ctx, http.MethodPost, coll, path("collections", coll, "docs", id, "snippets"), in, opts)
 }
 
 // appendOrCreate appends the snippets, or puts them as a new document. The put is conditional, so only one of several

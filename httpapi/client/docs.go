@@ -48,7 +48,7 @@ func (c *Client) PutDocument(
 func (c *Client) CreateDocument(
 	ctx context.Context, coll string, in wire.DocumentInput, opts ...WriteOption,
 ) (*wire.Document, Meta, error) {
-	return write[wire.Document](ctx, c, http.MethodPost, path("collections", coll, "docs"), in, opts)
+	return c.writeDocument(ctx, http.MethodPost, coll, path("collections", coll, "docs"), in, opts)
 }
 
 // GetDocument returns the document with its snippets.
@@ -165,7 +165,7 @@ func (c *Client) ListDocuments(
 func (c *Client) PatchDocument(
 	ctx context.Context, coll, id string, in wire.DocumentPatch, opts ...WriteOption,
 ) (*wire.Document, Meta, error) {
-	return write[wire.Document](ctx, c, http.MethodPatch, docPath(coll, id), in, opts)
+	return c.writeDocument(ctx, http.MethodPatch, coll, docPath(coll, id), in, opts)
 }
 
 // DeleteDocument deletes a document and its snippets.
@@ -219,8 +219,8 @@ func (c *Client) PutSnippet(
 func (c *Client) PutVector(
 	ctx context.Context, coll, id string, index int, model string, vector []float32, opts ...WriteOption,
 ) (*wire.Snippet, Meta, error) {
-	r := &request{method: http.MethodPut, path: snippetPath(coll, id, index), query: modelQuery(model), keyed: true}
-	return send[wire.Snippet](ctx, c, r, rawVector(littleEndian(vector)), opts)
+	r := &request{method: http.MethodPut, path: snippetPath(coll, id, index), query: modelQuery(model)}
+	return c.writeSnippet(ctx, r, rawVector(littleEndian(vector)), opts)
 }
 
 func modelQuery(model string) url.Values {
@@ -236,7 +236,7 @@ func modelQuery(model string) url.Values {
 func (c *Client) PatchSnippet(
 	ctx context.Context, coll, id string, index int, in wire.SnippetPatch, opts ...WriteOption,
 ) (*wire.Snippet, Meta, error) {
-	return write[wire.Snippet](ctx, c, http.MethodPatch, snippetPath(coll, id, index), in, opts)
+	return c.writeSnippet(ctx, &request{method: http.MethodPatch, path: snippetPath(coll, id, index)}, in, opts)
 }
 
 // DeleteSnippet deletes a snippet. The indexes of those after it decrease by one.

@@ -18,7 +18,11 @@ func (c *Client) Remember(
 ) (*wire.RememberResult, Meta, error) {
 	route := path("collections", coll, "remember")
 	in.KeepPermanent = len(in.Replaces) > 0 // a node of the last release keeps permanent facts only if asked to
-	return postDivisible[wire.RememberResult](ctx, c, route, in, opts)
+	out, meta, err := postDivisible[wire.RememberResult](ctx, c, route, in, opts)
+	if err == nil && out.Incomplete {
+		return nil, meta, errIncomplete(http.MethodPost, route, out.Notes...)
+	}
+	return out, meta, err
 }
 
 // Recall searches the current facts, or lists them if in.Text is empty. If the text matches a former version of a fact,
@@ -65,5 +69,10 @@ func (c *Client) Forget(
 	if len(in.IDs) == 0 {
 		return &wire.ForgetResult{Forgotten: []string{}}, Meta{}, nil
 	}
-	return postDivisible[wire.ForgetResult](ctx, c, path("collections", coll, "forget"), in, opts)
+	route := path("collections", coll, "forget")
+	out, meta, err := postDivisible[wire.ForgetResult](ctx, c, route, in, opts)
+	if err == nil && out.Incomplete {
+		return nil, meta, errIncomplete(http.MethodPost, route, out.Notes...)
+	}
+	return out, meta, err
 }

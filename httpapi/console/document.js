@@ -317,13 +317,15 @@ export function documentPage(collection, id, params, tools) {
 
   /** @param {Edit} mine */
   async function saveDetails(mine) {
-    doc = await askExactly(pathOf(), {
+    const saved = await askExactly(pathOf(), {
       method: "PATCH",
       key: mine.key,
       revision: mine.revision,
       json: { title: mine.title, metadata: patchFor(mine.base, mine.metadata ?? "") },
     });
     version++;
+    if (saved.incomplete) await load(); // this was a retry, and the title or the metadata has changed since
+    else doc = saved;
   }
 
   /**

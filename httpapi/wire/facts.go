@@ -51,6 +51,8 @@ type RememberResult struct {
 	// Similar has up to three current facts of the owner that the text may make outdated. To replace one, repeat the
 	// request with its id in replaces. Up to three temporary facts may follow, behind which such a fact may be waiting.
 	Similar []Fact `json:"similar,omitempty"`
+	// Incomplete is set only in the response to a retry. It lacks returning, because those facts have changed since.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Notes say what else has happened, for a person or a language model.
 	Notes []string `json:"notes,omitempty"`
 }
@@ -193,6 +195,8 @@ type ForgetResult struct {
 	// remember didn't write their text. They are current again.
 	Kept     []string `json:"kept,omitempty"`
 	NotFound []string `json:"not_found,omitempty"`
+	// Incomplete is set only in the response to a retry. The notes say which fields it lacks, or has only in part.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Notes say what else has happened, for a person or a language model.
 	Notes []string `json:"notes,omitempty"`
 }

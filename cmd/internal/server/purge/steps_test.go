@@ -8,7 +8,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// The leader may trim a stored result between the scan and its command, which then skips the result.
+// A stored result may change between the scan and its command, which then skips the result.
 func TestAPageIsReadAgainIfItsCommandSkipsAResult(t *testing.T) {
 	var cursors []string
 	read := func(_ context.Context, after []byte) (_ *command.Purge, next []byte, err error) {

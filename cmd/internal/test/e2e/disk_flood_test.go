@@ -16,12 +16,12 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Each short append stores two megabytes, and the flood as a whole several times the size of a disk. One follower
-// misses a part of the flood, and catches up during the rest.
+// Each short patch of a title stores all texts of its document again, and the flood as a whole several times the size
+// of a disk. One follower misses a part of the flood, and catches up during the rest.
 //
 //test:disk
-func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
-	const chats, writers, appends = 20, 64, 1500
+func TestAFloodOfTitlesLeavesNoFullDisk(t *testing.T) {
+	const chats, writers, patches = 20, 64, 1500
 	const mark = 100 << 20 // the default for these disks
 	var disks []*proctest.Disk
 	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(mark)}
@@ -35,9 +35,12 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 	entrance := c.Leader()
 	chat := func(i int) string { return fmt.Sprint(docs, "/chat", i%chats) }
 	for i := range chats {
-		picture := make([]byte, 750_000)
-		_, _ = rand.Read(picture) // it never fails
-		body := map[string]any{"metadata": map[string][]byte{"picture": picture}}
+		texts := make([][]byte, 30)
+		for i := range texts {
+			texts[i] = make([]byte, 24_000)
+			_, _ = rand.Read(texts[i]) // it never fails
+		}
+		body := map[string]any{"content": texts, "verbatim": true}
 		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), body, nil)
 	}
 
@@ -48,8 +51,8 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 	var done atomic.Int64
 	for writer := range writers {
 		flood.Go(func() {
-			for done.Load() < appends && ctx.Err() == nil {
-				a, err := entrance.Do(ctx, http.MethodPost, chat(writer)+"/snippets", map[string]any{"content": "A turn."},
+			for done.Load() < patches && ctx.Err() == nil {
+				a, err := entrance.Do(ctx, http.MethodPatch, chat(writer), map[string]any{"title": rand.Text()},
 					wire.HeaderIdempotencyKey, rand.Text())
 				switch {
 				case err != nil: // the node stays up, so the test has ended
@@ -65,9 +68,9 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 			}
 		})
 	}
-	awaitAppends := func(count int64) {
+	awaitPatches := func(count int64) {
 		t.Helper()
-		awaitWayOut(t, fmt.Sprint(count, " appends"), func() error {
+		awaitWayOut(t, fmt.Sprint(count, " patches"), func() error {
 			if leastFree() == 0 {
 				t.Fatal("a disk had no space left")
 			}
@@ -81,11 +84,11 @@ func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
 	if absent == entrance {
 		absent = c.Nodes[1]
 	}
-	awaitAppends(appends / 5)
+	awaitPatches(patches / 5)
 	absent.Kill()
-	awaitAppends(appends / 2)
+	awaitPatches(patches / 2)
 	absent.Start()
-	awaitAppends(appends)
+	awaitPatches(patches)
 	flood.Wait()
 	awaitEqualData(t, c)
 	t.Logf("the least free space was %d MiB", leastFree()>>20)

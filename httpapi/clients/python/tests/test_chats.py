@@ -70,6 +70,28 @@ def test_the_writer_that_loses_the_race_appends() -> None:
     assert sent == [("POST", None, texts), ("PUT", "*", texts), ("POST", None, texts)]
 
 
+def test_no_caller_gets_the_incomplete_response_to_a_retry() -> None:
+    now = {"id": "chat", "title": "Now", "metadata": {"n": 2}, "revision": 2}
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.method != "GET":
+            return httpx.Response(200, json={"id": "chat", "revision": 1, "incomplete": True, "notes": ["changed"]})
+        return httpx.Response(200, json=now) if now else httpx.Response(404, json={"code": "not_found"})
+
+    with snipdb.Client("http://n1:8001") as db:
+        db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+        chats = db.collection("chats")
+        for doc in (chats.update("chat", {"title": "Then"}), chats.update("chat", lambda _: {"title": "Then"})):
+            assert (doc.title, doc.metadata, doc.revision) == ("Now", {"n": 2}, 2)
+        now.clear()
+        with pytest.raises(snipdb.Error, match="deleted since"):
+            chats.update("chat", {"title": "Then"})
+        for call in (chats.remember, chats.forget):
+            with pytest.raises(snipdb.Error, match="no longer known: changed") as caught:
+                call("chat")
+            assert caught.value.outcome == "unknown"
+
+
 @pytest.mark.parametrize("call", ["search", "recall"])
 def test_yesterday_is_the_users(notes: Any, call: str) -> None:
     now = datetime(2026, 2, 12, 8, tzinfo=TOKYO)  # in UTC, it is still February 11

@@ -342,6 +342,8 @@ class Collection {
         const request = { path: "/remember", body, divisible: true, wait: Boolean(wait), timeout, signal };
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, request);
         const reply = await this.#scope.create({ method: "POST", ...request });
+        if (reply.body.incomplete)
+            throw (0, scope_js_1.incomplete)(...reply.body.notes);
         await vectorWait.after(reply, [{ owner: reply.body.owner, ids: [reply.body.id] }]);
         return (0, facts_js_1.rememberedOf)(reply.body);
     }
@@ -363,6 +365,8 @@ class Collection {
             return nothing;
         const request = { path: "/forget", body, write: true, divisible: true, timeout, signal };
         const reply = await this.#scope.call({ method: "POST", ...request });
+        if (reply.body.incomplete)
+            throw (0, scope_js_1.incomplete)(...reply.body.notes);
         return { ...nothing, ...(0, documents_js_1.fromJSON)(reply.body) };
     }
 }

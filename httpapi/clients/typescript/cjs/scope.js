@@ -1,6 +1,6 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.missing = exports.collectionPath = exports.Scope = void 0;
+exports.incomplete = exports.missing = exports.collectionPath = exports.Scope = void 0;
 exports.warnOfVectors = warnOfVectors;
 exports.inPath = inPath;
 exports.inURLs = inURLs;
@@ -34,7 +34,15 @@ class Scope {
         const isPut = request.method === "PUT";
         const reply = await (isPut ? this.create(write) : this.byID(write));
         warnOfVectors(Number(reply.headers.get("X-Snipdb-Reembedded")), Number(reply.headers.get("X-Snipdb-Other-Model")));
-        return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };
+        if (!reply.body?.incomplete)
+            return { stored: (0, documents_js_1.fromJSON)(reply.body ?? {}), reply };
+        const { signal, timeout } = request;
+        const now = await this.get(reply.body.id, { consistency: "linearizable", signal, timeout }).catch((error) => {
+            throw error instanceof errors_js_1.SnipdbError ? (0, exports.incomplete)(`reading the document has failed: ${error.message}`) : error;
+        });
+        if (!now)
+            throw (0, exports.incomplete)("the document has been deleted since");
+        return { stored: now, reply };
     }
     async get(id, { vectors, ...call } = {}) {
         const query = new URLSearchParams(vectors ? { with_embeddings: "base64" } : {});
@@ -117,6 +125,11 @@ const collectionPath = (name) => `/v1/collections/${inPath(name)}`;
 exports.collectionPath = collectionPath;
 const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
 exports.missing = missing;
+const incomplete = (...reasons) => new errors_js_1.SnipdbError(`an earlier attempt was applied, but its response is no longer known: ${reasons.join("; ")}`, {
+    code: "outcome_unknown",
+    outcome: "unknown",
+});
+exports.incomplete = incomplete;
 function inPath(name) {
     (0, values_js_1.idOf)(name, "a name");
     if (/^\.{1,2}$/.test(name))

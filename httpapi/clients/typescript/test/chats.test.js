@@ -141,3 +141,19 @@ test("the README's chat takes any message", withNodes, async () => {
   assert.ok((await say("other", "Which worker has lost its lease?")).length < log.length / 4);
   assert.ok((await say("log", "Thanks.")).length < log.length / 2);
 });
+
+test("no caller gets the incomplete response to a retry", async () => {
+  let now = { id: "chat", title: "Now", metadata: { n: 2 }, revision: 2 };
+  const chats = mocked((_, { method }) => {
+    if (method !== "GET") return Response.json({ id: "chat", revision: 1, incomplete: true, notes: ["changed"] });
+    return now ? Response.json(now) : Response.json({ code: "not_found" }, { status: 404 });
+  });
+  for (const stored of [await chats.update("chat", { title: "Then" }), await chats.append("chat", "A turn.")]) {
+    assert.deepEqual([stored.title, stored.metadata, stored.revision], ["Now", { n: 2 }, 2]);
+  }
+  now = undefined;
+  const unknown = { code: "outcome_unknown", outcome: "unknown" };
+  await assert.rejects(chats.update("chat", { title: "Then" }), unknown);
+  await assert.rejects(chats.remember("A fact."), unknown);
+  await assert.rejects(chats.forget("chat"), unknown);
+});
