@@ -137,6 +137,7 @@ release: ## test and tag a release: VERSION=v0.1.0
 	@$(TOOLCHAIN) check
 	.ci/run
 	CI=true $(MAKE) --no-print-directory upgrade
+	CI=true $(MAKE) --no-print-directory disk
 	git tag --annotate --message 'snipdb $(VERSION)' $(VERSION)
 	@echo "now: git push origin $(VERSION); then add it to RELEASES.md, and run make released-data FROM=$(VERSION)"
 
