@@ -17,8 +17,8 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/postgres"
-	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

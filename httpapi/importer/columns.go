@@ -70,6 +70,17 @@ func (o *Options) ownerField() (ownerType, field string) {
 	return "user", o.OwnerField
 }
 
+// ownerValue looks up Options.OwnerField, among the record's original fields first. A column and a member of the
+// metadata may have the same name, and after lifting, one could be mistaken for the other.
+func (in *input) ownerValue(rec *record) (name string, v value, err error) {
+	_, field := in.ownerField()
+	asWritten := record{fields: rec.unlifted, columns: rec.columns}
+	if name, v, err := asWritten.lookUp(field, "--owner-field"); err == nil {
+		return name, v, nil
+	}
+	return rec.lookUp(field, "--owner-field")
+}
+
 // namedOwner returns the owner whose id is in the record's field Options.OwnerField, or nil. The field stays in the
 // metadata, so that filters can use it.
 func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
@@ -81,14 +92,10 @@ func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
 		rec.lifted = []string{"metadata"}
 	}
 	ownerType, field := in.ownerField()
-	// Look among the record's original fields first. A column and a member of the metadata may have the same name, and
-	// after lifting, one could be mistaken for the other.
-	asWritten := record{fields: rec.unlifted, columns: rec.columns}
-	name, v, err := asWritten.lookUp(field, "--owner-field")
-	if err != nil {
-		name, v, err = rec.lookUp(field, "--owner-field")
-	}
+	name, v, err := in.ownerValue(rec)
 	switch {
+	case rec.owner != nil && !isID(v):
+		return nil, nil
 	// Fail rather than store the document without an owner. The field's name may be mistyped, and an owner can't be
 	// added later.
 	case err != nil && in.Owner == nil:

@@ -32,9 +32,10 @@
 //	code.go, godoc.go            source code, and the documentation of Go packages
 //	mail.go, notebook.go         mail, and Jupyter notebooks
 //	json.go, exports.go          JSON, and the documents inside exports
+//	enclosing.go, parts.go       what a record inherits from the objects around it; the parts of its text
 //	message.go, branches.go      the speakers, times and discarded branches of chats
 //	zones.go                     time zones
-//	table.go, cells.go           CSV, and its numbers and dates
+//	table*.go, cells.go          CSV, and its numbers and dates
 //	column_types.go              PostgreSQL's JSON, arrays and booleans in CSV
 //	header*.go, sheet*.go        the header of a table, and records from Excel's sheets
 //	record.go, row.go, ids.go    the document of a record, and its id

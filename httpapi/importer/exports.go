@@ -62,8 +62,7 @@ func (in *input) topRecords(raw jsontext.Value, around record) []record {
 // records returns the documents of a JSON value: the value itself, or the documents nested in it. around has what they
 // inherit from the enclosing record, and as its own id the one that the file gives the value.
 func (in *input) records(raw jsontext.Value, around record, depth int) []record {
-	rec := record{title: around.title, partOf: around.partOf, created: around.created, nested: depth > 0}
-	rec.unreadCreated = around.unreadCreated
+	rec := record{title: around.title, partOf: around.partOf, nested: depth > 0}
 	rec.optional = around.title != "" || around.partOf != ""
 	givenID := around.id
 	around.id = ""
@@ -78,6 +77,7 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		if err := json.Unmarshal(raw, &list); err != nil {
 			return fail(notDocument(err))
 		}
+		texts := 0
 		for _, one := range list {
 			found := in.records(one, around, depth+1)
 			if len(around.branches) > 0 {
@@ -85,6 +85,12 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 				markDiscarded(found, around.branches[f.messageID()])
 			}
 			out = append(out, found...)
+			if one.Kind() == '"' {
+				texts++
+			}
+		}
+		if slices.ContainsFunc(out, in.isKnownDocument) {
+			in.LeaveOut("strings in lists of documents", texts)
 		}
 		return out
 	case '"':
@@ -102,10 +108,8 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	}
 	native, nativeErr := in.nativeRecord(raw, givenID, depth)
 	if native != nil && around.speaker == "" { // otherwise it is the body of a message, which needs its speaker
-		if native.doc.CreatedAt == nil && !around.created.IsZero() {
-			native.doc.CreatedAt = &wire.Time{Time: around.created}
-		}
-		native.unreadCreated = around.unreadCreated
+		native.doc.Title = cmp.Or(native.doc.Title, around.title)
+		native.partOf = around.partOf
 		return []record{*native}
 	}
 	f, err := jsonFields(raw)
@@ -156,18 +160,17 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 		return []record{rec}
 	}
 	if lists := columnsOf(f).records(); len(lists) > 0 {
+		maps.DeleteFunc(f, func(name string, _ value) bool { return slices.Contains(columnNames, name) })
+		// Any other list is parallel to them too, such as the distances.
+		h := in.inheritanceOf(&rec, isScalar)
+		for i := range lists {
+			lists[i].inherit(h)
+		}
 		return lists
 	}
 	if mayHaveInner && depth < maxNesting {
-		// An object with a title, such as a chat, passes its id and time on. The untitled objects between it and its
-		// messages don't.
-		isChat := f.find(titleNames, isScalar) != ""
-		if isChat {
+		if isChat := f.find(titleNames, isScalar) != ""; isChat {
 			around.partOf = cmp.Or(rec.id, around.partOf)
-		}
-		if isChat || rec.speaker != "" {
-			around.created = cmp.Or(f.created(in.Dates).at, around.created)
-			around.unreadCreated = cmp.Or(f.unreadTime(), around.unreadCreated)
 		}
 		around.speaker = rec.speaker
 		if inner := in.inside(f, around, depth); len(inner) > 0 {
@@ -223,37 +226,6 @@ func (in *input) nativeRecord(raw jsontext.Value, givenID string, depth int) (_ 
 	}
 	doc.ID = cmp.Or(doc.ID, givenID)
 	return &record{doc: &doc, exported: exported, nested: depth > 0}, nil
-}
-
-// withEnclosing returns the records inside of outer, and outer itself if it has a text of its own. If outer is one
-// document of another database, and only its text is nested, the result is that document.
-func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []record {
-	only := &inner[0]
-	isBareText := only.id == "" && only.doc == nil && only.err == nil
-	if isDocument && len(inner) == 1 && isBareText {
-		only.id = outer.id
-		only.partOf = outer.partOf
-		for name, v := range outer.fields {
-			isInheritedTitle := v.text != "" && v.text == only.title
-			if !isInheritedTitle {
-				only.fields.keep(name, v)
-			}
-		}
-		return inner
-	}
-	own := fields{}
-	for name, v := range outer.fields {
-		if isScalar(v) && !slices.Contains(titleNames, normalizeName(name)) {
-			own[name] = v
-		}
-	}
-	if len(in.Text) > 0 || len(own.prose(sentenceWords)) == 0 {
-		in.LeaveOut("fields of objects that enclose documents", len(own))
-		return inner
-	}
-	outer.enclosing = true
-	outer.optional = false
-	return append(inner, outer)
 }
 
 // findText reports whether the fields have a text, and not only a summary.
@@ -319,14 +291,13 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 		if repeats && name == "messages" {
 			markRepeated(all, out)
 		}
-		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool {
-			isKnownDocument := rec.doc != nil || rec.enclosing || rec.listed
-			return !isKnownDocument && !in.hasTextField(rec)
-		})
+		addKey(all, name)
+		found := slices.DeleteFunc(slices.Clone(all), func(rec record) bool { return !in.isKnownDocument(rec) })
 		if len(found) > 0 && v.json.Kind() == '[' {
 			found = all // so that those without a text are reported
 		}
 		if len(found) > 0 {
+			in.LeaveOut("records without a text", len(all)-len(found))
 			out = append(out, found...)
 			delete(f, name)
 		} else if v.json.Kind() == '[' && len(in.Text) == 0 && slices.ContainsFunc(all, isEntry) {
@@ -364,9 +335,10 @@ func isEntry(rec record) bool {
 	return len(rec.fields.prose(sentenceWords-2)) > 0 || hasText(rec.fields["title"])
 }
 
-// hasTextField reports whether a record has a text field, even an empty one.
-func (in *input) hasTextField(rec record) bool {
-	return rec.err == nil && in.findText(rec.fields, func(v value) bool { return string(v.json) != "null" })
+// isKnownDocument reports whether a record has a text field, even an empty one, or is a document for another reason.
+func (in *input) isKnownDocument(rec record) bool {
+	isPresent := func(v value) bool { return string(v.json) != "null" }
+	return rec.doc != nil || rec.enclosing || rec.listed || rec.err == nil && in.findText(rec.fields, isPresent)
 }
 
 // unwrap moves the fields of a wrapped document (see wrappers) to the top level, and returns the wrappers' names. The

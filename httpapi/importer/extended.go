@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -85,6 +86,9 @@ func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, de
 	if title != "" {
 		doc.Title = cutTitle(f[title].plain())
 	}
+	if len(members) > 0 {
+		in.Note(`keys beside "id" and "snippets" are stored as metadata, unless they have the form of the HTTP API`)
+	}
 	return &record{doc: &doc, exported: exported, nested: depth > 0}, in.addToMetadata(&doc, members)
 }
 
@@ -150,7 +154,7 @@ func (in *input) addToMetadata(doc *wire.DocumentInput, members map[string]jsont
 	}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		free := name
-		for n := 2; metadata[free] != nil; n++ {
+		for n := 2; metadata[free] != nil && !bytes.Equal(metadata[free], members[name]); n++ {
 			free = fmt.Sprintf("%s_%d", name, n)
 		}
 		metadata[free] = members[name]
@@ -158,7 +162,6 @@ func (in *input) addToMetadata(doc *wire.DocumentInput, members map[string]jsont
 			in.Note(fmt.Sprintf("the key %.60q is stored as %.60q, because the metadata has its name", name, free))
 		}
 	}
-	in.Note(`keys beside "id" and "snippets" are stored as metadata, unless they have the form of the HTTP API`)
 	doc.Metadata, err = json.Marshal(metadata, json.Deterministic(true))
 	return err
 }

@@ -105,7 +105,7 @@ func TestCommentsAboveUnusualNames(t *testing.T) {
 		numbers = "1,Leeds,The parcel never came\n2,York,The invoice was wrong\n"
 		header  = "Kunde,Ort,Problem\n"
 		named   = `"ort":"Leeds"`
-		advice  = "If that row is data, say --text column_3"
+		asTable = "| Leeds | The parcel never came |"
 	)
 	for _, c := range []struct{ content, text, want string }{
 		{"# exported, by us, today\n" + header + words, "", named},
@@ -115,8 +115,8 @@ func TestCommentsAboveUnusualNames(t *testing.T) {
 		{"#id:text\na:late\n", "", `"#id":"a"`},
 		{"# of parcels sent,Ort,Problem\n" + numbers, "", named},
 		{"# who,town,problem\nCy,Hull,Thanks\n" + words, "", `"town":"Hull"`},
-		{"# exported on 3 May, by the help desk, all towns\n" + words, "", advice},
-		{"# exported on 3 May, by the help desk, all towns\n" + numbers, "", advice},
+		{"# exported on 3 May, by the help desk, all towns\n" + words, "", asTable},
+		{"# exported on 3 May, by the help desk, all towns\n" + numbers, "", asTable},
 		{"# exported,by us,today\n" + words, "column_3", "f.csv|f.csv|\\# exported | by us | today|"},
 		{"# exported,by us,today\n" + words, "column_3", "f.csv:2||The parcel never came|"},
 		{"# who,town,\n" + words, "column_3", `"town":"Leeds"`},
@@ -141,7 +141,7 @@ func TestCommentsAboveOtherTables(t *testing.T) {
 			"||It makes a noise"},
 		{"a header with two lines", "f.csv", "#,\"a\nb\",text\n1,x,late\n", "", "f.csv:1||late"},
 		{"no header", "f.csv", "# by us\nAna,late\n", "column_2", "f.csv:2||late|"},
-		{"the line of an error", "f.csv", "# a\n\n# b\nid,text\na,\"late\n", "", "from line 5 "},
+		{"the line of an error", "f.csv", "# a\n\n# b\nid,text\na,\"late,x\n", "", "from line 5 "},
 	} {
 		if got := read(t, c.file, c.content, Options{Text: strings.Fields(c.text)}); !strings.Contains(got, c.want) {
 			t.Errorf("%s:\n got %s\nwant %s", c.name, got, c.want)

@@ -12,15 +12,15 @@ import (
 
 func TestHeaderIsFoundByShape(t *testing.T) {
 	const (
-		asks  = "error: reading stopped: no column has the usual name of a text"
+		whole = "f.csv|f.csv|| "
 		title = "\nleft out: [rows above the header of a table:1]"
 	)
 	for _, c := range []struct{ name, table, csv, sheet string }{
-		{"a value with the name of a text", "Request,Channel\ngate,Phone\nroof,Message\ndoor,Post\n", asks,
+		{"a value with the name of a text", "Request,Channel\ngate,Phone\nroof,Message\ndoor,Post\n", whole,
 			"| Request | Channel |⏎|-|-|⏎| gate | Phone |⏎| roof | Message |⏎| door | Post |"},
-		{"the same in the only column", "Word\nhello\nMessage\nbye\n", asks,
+		{"the same in the only column", "Word\nhello\nMessage\nbye\n", whole,
 			"| Word |⏎|-|⏎| hello |⏎| Message |⏎| bye |"},
-		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", asks, "| Winch | 3 |⏎| Notes |⏎| all new |"},
+		{"notes below the data", "Item,Qty\nWinch,3\nNotes\nall new\n", whole, "| Winch | 3 |⏎| Notes |⏎| all new |"},
 		{"the same with a title column", "Name,Qty\nWinch,3\nNotes,none\n", `f.csv:1|Winch|Winch|`, "| Winch | 3 |"},
 		{"a wider row that says Message", "Notes,Via\ngate,Phone\nroof,Message,soon\n", "f.csv:1||gate⏎⏎Via: Phone|",
 			"| gate | Phone |"},
@@ -218,7 +218,7 @@ func TestTablesWithoutAUsualName(t *testing.T) {
 	const headless = "Ana,Leeds,The parcel never came\nBo,York,The invoice was wrong\n"
 	sheet := ZipOf(t, ExcelParts(SheetOf(headless))...)
 	for _, c := range []struct{ file, content, text, want string }{
-		{"f.csv", headless, "", "If that row is data, say --text column_3"},
+		{"f.csv", headless, "", "f.csv|f.csv|| Ana | Leeds | The parcel never came |"},
 		{"f.csv", headless, "column_3", `f.csv:1||The parcel never came|{"column_1":"Ana","column_2":"Leeds"}` +
 			"\nf.csv:2||"},
 		{"f.csv", headless, "the_parcel_never_came", "f.csv|f.csv|Ana | Leeds | The parcel never came|"},

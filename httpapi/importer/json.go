@@ -215,10 +215,12 @@ type values struct {
 	limit int // of a value, in bytes
 	dec   *jsontext.Decoder
 	yield func(record) bool
-	any   bool // there was a document
+	count int // of the documents so far
 	// held buffers the first value if it has no text. If no other value follows, the file is probably a configuration
 	// file and is reported as having no documents.
 	held []record
+	// enclosing has what the objects that are being streamed pass on, the outermost first.
+	enclosing []inheritance
 }
 
 func newValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) *values {
@@ -237,7 +239,7 @@ func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) e
 		kind := v.dec.PeekKind()
 		if kind == '[' {
 			v.guard.Replay = nil
-			if err := v.array(record{}); err != nil {
+			if err := v.array(record{}, ""); err != nil {
 				return v.explain(err)
 			}
 			continue
@@ -253,7 +255,7 @@ func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) e
 				return fmt.Errorf("%w: no field with a text; name it with --text (there are %s)",
 					errNothing, cmp.Or(v.held[0].fields.names(), "no fields"))
 			}
-			if !v.any {
+			if v.count == 0 {
 				return errNothing
 			}
 			return nil
@@ -271,7 +273,7 @@ func readValues(in *input, r io.Reader, maxBytes int, yield func(record) bool) e
 			return v.explain(err)
 		}
 		found := in.topRecords(value, record{})
-		isFirst := !v.any && v.held == nil
+		isFirst := v.count == 0 && v.held == nil
 		if isFirst && len(found) == 1 && in.lacksText(found[0]) {
 			v.held = found
 			continue
@@ -352,7 +354,10 @@ func (v *values) next() (jsontext.Value, error) {
 
 func (v *values) emit(records []record) bool {
 	for _, rec := range records {
-		v.any = true
+		v.count++
+		for _, h := range slices.Backward(v.enclosing) {
+			rec.inherit(h)
+		}
 		if !v.yield(rec) {
 			return false
 		}
@@ -360,8 +365,8 @@ func (v *values) emit(records []record) bool {
 	return true
 }
 
-// array reads the documents of an array.
-func (v *values) array(around record) error {
+// array reads the documents of an array, which is the member with this name, if any.
+func (v *values) array(around record, name string) error {
 	if _, err := v.dec.ReadToken(); err != nil {
 		return err
 	}
@@ -370,7 +375,9 @@ func (v *values) array(around record) error {
 		if err != nil {
 			return err
 		}
-		if !v.emit(v.in.topRecords(value, around)) {
+		found := v.in.topRecords(value, around)
+		addKey(found, name)
+		if !v.emit(found) {
 			return errStopped
 		}
 	}
@@ -387,6 +394,17 @@ func (v *values) object(around record, depth int) error {
 		return err
 	}
 	lists := columns{}
+	// Records aren't held back, so they inherit only from the fields above them.
+	outer := record{fields: fields{}}
+	passOn := func() {
+		if h := &v.enclosing[depth]; len(outer.fields) > 0 && len(h.around) < maxNesting {
+			h.inherit(v.in.inheritanceOf(&outer, isScalar))
+			clear(outer.fields)
+		}
+	}
+	v.enclosing = append(v.enclosing[:depth], inheritance{})
+	_, ownerField := v.in.ownerField()
+	before := v.count
 	for v.dec.PeekKind() != '}' {
 		v.guard.Left = v.limit
 		token, err := v.dec.ReadToken()
@@ -394,23 +412,34 @@ func (v *values) object(around record, depth int) error {
 			return err
 		}
 		name := token.String()
+		namesOwner := name == "owner" || ownerField != "" && strings.HasPrefix(ownerField+".", name+".")
 		switch kind := v.dec.PeekKind(); {
+		case namesOwner && v.count > before:
+			return fmt.Errorf("%q comes too late for the documents above it; in so large an object, write it first", name)
 		case kind == '[' && slices.Contains(columnNames, name):
+			passOn()
 			err = v.column(lists, name)
 		case kind == '[':
-			err = v.array(around)
-		case kind == '{':
+			passOn()
+			err = v.array(around, name)
+		case kind == '{' && !namesOwner:
+			passOn()
 			err = v.object(around, depth+1)
+			v.enclosing = v.enclosing[:depth+1]
 		default:
 			var value jsontext.Value
 			value, err = v.next()
-			if err == nil {
-				around.remember(name, jsonValue(value))
+			if err == nil && len(outer.fields) < limit.MaxTableColumns {
+				outer.fields[name] = jsonValue(value)
+				around.remember(name, outer.fields[name])
 			}
 		}
 		if err != nil {
 			return err
 		}
+	}
+	for name := range outer.fields {
+		v.in.leaveOutField(name)
 	}
 	if !v.emit(lists.records()) {
 		return errStopped

@@ -33,7 +33,7 @@ func TestNothingIsLostSilently(t *testing.T) {
 			`1|T|one two three|{"overview":"one two three"}`},
 		{"the same in an enclosing object", "f.json",
 			`{"page":1,"results":[{"id":1,"title":"T"},{"id":2,"title":"U"}]}`,
-			"1|T|T|\n2|U|U|\nleft out: [fields of objects that enclose documents:1]"},
+			`1|T|T|{"page":1}` + "\n" + `2|U|U|{"page":1}`},
 		{"the same inside an object", "f.json", `[{"id":1,"title":"T","more":{"not a text":1,"plot":"one two three"}}]`,
 			`1|T|one two three|{"more":{"not a text":1,"plot":"one two three"}}`},
 		{"Markdown in a text file", "f.txt", "# A \n\n## B\n\nx \ny",
@@ -43,7 +43,8 @@ func TestNothingIsLostSilently(t *testing.T) {
 		{"a text in the metadata", "f.ndjson", `{"id":"a","metadata":{"text":"x"}}`, "a||x|"},
 		{"a text beside nested documents", "f.json",
 			`[{"id":"a","title":"T","plot":"aa bb cc dd ee ff gg hh","reviews":[{"text":"x"}]}]`,
-			`f.json:1|T|x|{"part_of":"a"}` + "\n" + `a|T|aa bb cc dd ee ff gg hh|{"plot":"aa bb cc dd ee ff gg hh"}`},
+			`f.json:1|T|x|{"key":"reviews","part_of":"a"}` + "\n" +
+				`a|T|aa bb cc dd ee ff gg hh|{"plot":"aa bb cc dd ee ff gg hh"}`},
 		{"long content", "f.ndjson", `{"id":"a","content":"` + three + `"}`,
 			"a||" + long + "¶" + long + "¶" + long + "|"},
 		{"an export stays as it is", "f.ndjson",

@@ -121,8 +121,9 @@ func TestDiscardedMessagesAreLeftOut(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, c[1])
 		}
 	}
-	const want = "f.json:1|C|a|\nf.json:5|C|z|\n" +
-		"left out: [discarded messages of branching chats:3 fields of objects that enclose documents:6]"
+	const want = `f.json:1|C|a|{"current_node":"z","key":"a","parent":"root"}` + "\n" +
+		`f.json:5|C|z|{"current_node":"z","key":"z","parent":"a"}` + "\n" +
+		"left out: [discarded messages of branching chats:3]"
 	if got := remarked(t, "f.json", `{"title":"C","current_node":"z",`+mapping); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

@@ -10,14 +10,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/unicode/norm"
 
-	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/report"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/split"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
@@ -92,10 +90,9 @@ type record struct {
 	hidden bool
 	// speaker is who wrote a message, and speakerField the field that says so.
 	speaker, speakerField string
-	// created is the time of the enclosing record, for a record without a time of its own.
-	created time.Time
-	// unreadCreated names the enclosing record's field whose time can't be read.
-	unreadCreated string
+	// inheritance comes from the enclosing objects, and key has the names of their members that lead to the record.
+	inheritance
+	key string
 	// leftOutAs is set for a message that was discarded or is repeated, to its name in Source.LeftOut.
 	leftOutAs string
 	// branches has the ids of the discarded messages that are nested in this record.
@@ -204,50 +201,6 @@ func isID(v value) bool {
 	return v.json.Kind() == '{' && v.plain() != ""
 }
 
-// plain returns the text of a field: a string, or a list of paragraphs, pages or parts.
-func (v value) plain() string {
-	if v.text != "" || len(v.json) == 0 {
-		return v.text
-	}
-	switch v.json.Kind() {
-	case '[':
-		var parts []jsontext.Value
-		if json.Unmarshal(v.json, &parts) != nil {
-			return ""
-		}
-		between := "\n\n"
-		var kind jsontext.Kind
-		texts := make([]string, 0, len(parts))
-		for _, part := range parts {
-			text := jsonValue(part).plain()
-			if text == "" {
-				continue
-			}
-			if kind != 0 && kind != part.Kind() {
-				between = "" // chats write "see ", {"type": "link", "text": "…"}, "."
-			}
-			kind = part.Kind()
-			texts = append(texts, text)
-		}
-		return strings.Join(texts, between)
-	case '{':
-		var object map[string]jsontext.Value
-		if json.Unmarshal(v.json, &object) != nil {
-			return ""
-		}
-		for _, name := range []string{"text", "parts", "value", "$oid"} {
-			if part, ok := object[name]; ok {
-				return jsonValue(part).plain()
-			}
-		}
-		if page, ok := object["rendered"]; ok { // of WordPress
-			doc, _ := html.Convert(jsonValue(page).text, report.Remarks{})
-			return doc.Text
-		}
-	}
-	return ""
-}
-
 // nameOf returns the name of the field that the user named, or else of the first one with a usual name.
 func (f fields) nameOf(wanted, flag string, usual []string, ok func(value) bool) (string, error) {
 	if wanted != "" {
@@ -329,13 +282,13 @@ func (in *input) document(rec *record) (doc wire.DocumentInput, err error) {
 	switch {
 	case rec.doc != nil:
 		doc = in.splitContent(rec)
-		if doc.CreatedAt == nil {
-			in.noteUnreadTime(rec, createdTime{})
+		if err := in.inheritNatively(rec, &doc); err != nil {
+			return doc, err
 		}
 		if in.DropVectors {
 			in.dropVectors(doc.Snippets)
 		}
-		doc.Owner = cmp.Or(owner, doc.Owner)
+		doc.Owner = cmp.Or(owner, doc.Owner, rec.owner)
 		doc.ID, err = in.id(doc.ID, rec)
 		return doc, err
 	case rec.isText:
@@ -486,7 +439,7 @@ func (in *input) choose(rec *record) error {
 	if title != "" {
 		rec.title = cmp.Or(strings.TrimSpace(f[title].plain()), rec.title)
 	}
-	rec.text = f.join(texts)
+	rec.text = f.join(texts, &in.Remarks)
 	more := in.otherCells(rec, texts, id, title)
 	// Keep the members of a database row's metadata, because the application that wrote the table may filter by any of
 	// them.
@@ -526,10 +479,10 @@ func (in *input) choose(rec *record) error {
 }
 
 // join returns the texts of the named fields as paragraphs.
-func (f fields) join(names []string) string {
+func (f fields) join(names []string, r *report.Remarks) string {
 	var parts []string
 	for _, name := range names {
-		if text := cmp.Or(f[name].shown, cmp.Or(f[name].written, f[name].plain())); strings.TrimSpace(text) != "" {
+		if text := cmp.Or(f[name].shown, f[name].written, f[name].textWith(r)); strings.TrimSpace(text) != "" {
 			parts = append(parts, text)
 		}
 	}
@@ -576,27 +529,6 @@ func (in *input) guessText(rec *record) (names []string) {
 	return names
 }
 
-// sentences returns the strings in a value that have at least proseWords words.
-func (v value) sentences() (found []string) {
-	if isProse(v.text, proseWords) {
-		return []string{cmp.Or(v.shown, v.text)}
-	}
-	if v.text != "" {
-		return nil
-	}
-	for dec := jsontext.NewDecoder(bytes.NewBuffer(v.json)); ; {
-		token, err := dec.ReadToken()
-		if err != nil {
-			return found
-		}
-		inside, tokens := dec.StackIndex(dec.StackDepth())
-		isName := inside == '{' && tokens%2 == 1
-		if token.Kind() == '"' && !isName && isProse(token.String(), proseWords) {
-			found = append(found, token.String())
-		}
-	}
-}
-
 // keep adds a field. If the name is taken by another value, the field gets "_2" or a higher number after it.
 func (f fields) keep(name string, v value) {
 	free := name
@@ -630,7 +562,7 @@ func cutTitle(title string) string {
 // fill sets the snippets and the metadata. A text with a vector stays in one piece.
 func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 	f := rec.fields
-	text := in.withoutPictures(rec.text)
+	text := in.withoutColours(in.withoutPictures(rec.text))
 	vector := rec.vector
 	if rec.hasListVector() {
 		if list := in.listVector(rec); list != nil {
@@ -645,12 +577,13 @@ func (in *input) fill(doc *wire.DocumentInput, rec *record) error {
 		}
 		doc.Content = saidBy(rec.speaker, in.split(rec, text, doc.Title))
 	}
-	owner := f["owner"] // it stays metadata unless it has the form of the HTTP API
-	mayNameOwner := doc.Owner == nil && rec.columns == nil
-	if mayNameOwner && owner.json.Kind() == '{' &&
-		json.Unmarshal(owner.json, &doc.Owner, json.RejectUnknownMembers(true)) == nil {
+	// The field stays metadata unless it has the form of the HTTP API.
+	if owner := f["owner"].owner(); owner != nil && doc.Owner == nil && rec.columns == nil {
+		doc.Owner = owner
 		delete(f, "owner")
 	}
+	doc.Owner = cmp.Or(doc.Owner, rec.owner)
+	rec.addInherited(f)
 	metadata := make(map[string]any, len(f))
 	for name, v := range f {
 		switch {

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/importer/internal/markup"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/tabular"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/textenc"
 )
@@ -65,7 +66,7 @@ func rows(r io.Reader, separator rune, lazy bool) *csv.Reader {
 }
 
 // findLayout detects the layout of a table from its first bytes. all means that head is the whole file.
-func (o *Options) findLayout(head []byte, all bool) *layout {
+func (o *Options) findLayout(head []byte, all bool, candidates []rune) *layout {
 	if separator, rest, ok := separatorLine(head); ok {
 		l := o.layoutWith(rest, separator, all)
 		l.hint = true
@@ -75,7 +76,7 @@ func (o *Options) findLayout(head []byte, all bool) *layout {
 		return o.layoutWith(head, o.Separator, all)
 	}
 	var best *layout
-	for _, separator := range separators {
+	for _, separator := range candidates {
 		if !bytes.ContainsRune(head, separator) {
 			continue
 		}
@@ -245,27 +246,21 @@ func (l *layout) sentenceColumn() int {
 	return -1
 }
 
-// checkTextColumn returns an error if a table has no text. One without any usual name has a text if a column has
-// sentences. Its first row is then marked as unclear, unless there is evidence that it is a header.
-func (in *input) checkTextColumn(l *layout) error {
+// rowsAreDocuments reports whether a table has a text or a vector in each row, or the user has named a column. One
+// without any usual name has a text if a column has sentences. Its first row is then marked as unclear, unless there is
+// evidence that it is a header.
+func (in *input) rowsAreDocuments(l *layout) bool {
 	if in.hasTextColumn(l.names) || in.canGuessText(l) || in.hasTextInJSON(l) {
-		return nil
+		return true
 	}
-	guess := ""
 	if len(in.Text) > 0 {
-		return fmt.Errorf("there is no field %q for --text; the fields are %s%s",
-			in.Text[0], strings.Join(l.names, ", "), guess)
+		return false
 	}
-	if at := l.sentenceColumn(); at >= 0 && l.hasCommonSeparator() {
-		votes := headerVotes(l.top[l.above], l.sample)
-		if votes >= 0 && l.fit() > 0.9 {
-			l.unclear = l.unclear || votes == 0
-			return nil
-		}
-		guess = fmt.Sprintf(". If that row is data, say --text column_%d%s", at+1, guess)
-	}
-	return fmt.Errorf("no column has the usual name of a text; name it with --text "+
-		"(the first row of the table has %s)%s", strings.Join(l.names, ", "), guess)
+	votes := headerVotes(l.top[l.above], l.sample)
+	hasSentences := l.sentenceColumn() >= 0 && l.hasCommonSeparator() && votes >= 0 && l.fit() > 0.9
+	hasVectors := slices.ContainsFunc(l.types.columns, func(c columnType) bool { return c.hasVectors() })
+	l.unclear = l.unclear || hasSentences && votes == 0
+	return hasSentences || hasVectors || in.ID+in.Title+in.OwnerField+in.Vector != ""
 }
 
 // sampleRows returns the rows of the sample, and the first bare quotation mark as an error.
@@ -305,7 +300,7 @@ func columnNamesOf(row []string) []string {
 
 // beginsTable reports whether a text looks like a table with a text column and at least one other column.
 func beginsTable(in *input, head []byte) bool {
-	l := in.findLayout(lineEndBytes(head), len(head) < headBytes)
+	l := in.findLayout(lineEndBytes(head), len(head) < headBytes, separators)
 	if len(l.names) < 2 || len(l.sample) == 0 || !l.hasCommonSeparator() {
 		return false
 	}
@@ -329,7 +324,7 @@ func readTable(in *input, yield func(record) bool) error {
 		return errors.New("remove the code fence (```) around the table")
 	}
 	isWholeFile := err != nil
-	l := in.findLayout(head, isWholeFile)
+	l := in.findLayout(head, isWholeFile, separators)
 	if len(l.names) == 0 {
 		return errNothing
 	}
@@ -339,8 +334,14 @@ func readTable(in *input, yield func(record) bool) error {
 	if r, err = in.inferTypes(r, l, isWholeFile); err != nil {
 		return err
 	}
-	if err := in.checkTextColumn(l); err != nil {
-		return err
+	if !in.rowsAreDocuments(l) {
+		if len(in.Text) > 0 {
+			return fmt.Errorf("there is no field %q for --text; the fields are %s",
+				in.Text[0], strings.Join(l.names, ", "))
+		}
+		// Without a known name in the header, a rare separator is more likely a part of the values.
+		head, _ = r.Peek(sampleBytes)
+		return in.readWholeTable(r, in.findLayout(head, isWholeFile, []rune(commonSeparators)), yield)
 	}
 	formats, err := in.inferFormats(l)
 	if err != nil {
@@ -361,92 +362,51 @@ func readTable(in *input, yield func(record) bool) error {
 	if l.above < 0 { // without a header, each line counts for the numbers in the ids, as stored documents have them
 		in.count += len(l.comments)
 	}
-	return in.readRows(r, l, formats, yield)
+	return in.readRows(r, l, yield, func(row []string, line int) bool {
+		return yield(in.rowRecord(l, row, line, formats))
+	})
 }
 
-// readRows reads a table from its beginning, and yields the rows below the header.
-func (in *input) readRows(r *bufio.Reader, l *layout, formats []columnFormat, yield func(record) bool) error {
-	line := 0 // the lines that the CSV reader doesn't see
-	if l.hint {
-		if _, err := r.ReadSlice('\n'); err != nil {
-			return err
-		}
-		line++
+// readWholeTable stores a table as one text, like a sheet without a text column. A long one is continued in further
+// documents.
+func (in *input) readWholeTable(r *bufio.Reader, l *layout, yield func(record) bool) error {
+	if len(l.names) == 0 {
+		return errNothing
 	}
-	comments := make([]byte, l.commentBytes)
-	if _, err := io.ReadFull(r, comments); err != nil {
-		return err
+	in.Note("a table without a text column is stored as one document; for one of each row, name a column with --text")
+	above := markup.Literal(strings.Join(l.written, ""))
+	header := l.top[l.above]
+	header = append(header, make([]string, max(0, widest(l.sample)-len(header)))...)
+	rows := [][]string{header}
+	size := 0 // of the rows, in bytes
+	isFirst := true
+	stopped := false
+	flush := func() bool {
+		rec := in.textRecord("table", path.Base(in.path), above+"\n"+tabular.Markdown(rows), nil)
+		if !isFirst { // later parts get numbered ids
+			rec.id = ""
+			rec.isFile = false
+		}
+		above = ""
+		rows = rows[:1]
+		size = 0
+		isFirst = false
+		stopped = !yield(rec)
+		return !stopped
 	}
-	line += bytes.Count(comments, []byte("\n"))
-	guard := &limit.Reader{R: r, Left: limit.MaxValue}
-	separators := &separatorCounter{r: guard, separator: []byte(string(l.separator))}
-	table := rows(separators, l.separator, l.lazy)
-	for at := 0; ; at++ {
-		row, err := table.Read()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if errors.Is(err, limit.ErrLarge) {
-			return fmt.Errorf("a row has more than %d bytes; a quotation mark may not be closed", limit.MaxValue)
-		}
-		if errors.Is(err, errWideRow) {
-			return err
-		}
-		// Both limits are for one row.
-		guard.Left = limit.MaxValue
-		separators.count = 0
-		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
-			if !yield(record{line: line + wrong.StartLine, err: openQuote(line+wrong.StartLine, line+wrong.Line)}) {
-				return nil
-			}
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		if at <= l.above || tabular.Filled(tabular.TrimCells(row)) == 0 {
-			continue
-		}
-		first, _ := table.FieldPos(0)
-		// TSV files often have no quoting, and a lazy reader reports no error for a quotation mark that stays open.
-		if l.lazy && l.separator == '\t' && slices.ContainsFunc(row, spansRows) {
-			last := first + strings.Count(strings.Join(row, ""), "\n")
-			if !yield(record{line: line + first, err: openQuote(line+first, line+last)}) {
-				return nil
-			}
-			continue
-		}
-		if !yield(in.rowRecord(l, row, line+first, formats)) {
-			return nil
-		}
+	failed := func(rec record) bool {
+		stopped = !yield(rec)
+		return !stopped
 	}
-}
-
-var errWideRow = fmt.Errorf("a row has more than %d separators", limit.MaxObjects)
-
-// separatorCounter ends a row with too many values before the CSV reader has them all in memory.
-type separatorCounter struct {
-	r         io.Reader
-	separator []byte
-	count     int
-}
-
-func (s *separatorCounter) Read(p []byte) (int, error) {
-	if s.count > limit.MaxObjects {
-		return 0, errWideRow
+	err := in.readRows(r, l, failed, func(row []string, _ int) bool {
+		rows = append(rows, row)
+		size += length(row) + len(" | ")*len(row)
+		return size < limit.MaxTextFile/2 || flush()
+	})
+	if hasRest := isFirst || size > 0; hasRest && err == nil && !stopped {
+		flush()
 	}
-	n, err := s.r.Read(p)
-	s.count += bytes.Count(p[:n], s.separator)
-	return n, err
-}
-
-func openQuote(from, to int) error {
-	return fmt.Errorf("a quotation mark is not closed, or not doubled, so the row goes from line %d to %d", from, to)
-}
-
-// spansRows reports whether an unclosed quotation mark has made a value swallow the following rows.
-func spansRows(cell string) bool {
-	return strings.Contains(cell, "\n") && strings.Contains(cell, "\t") && strings.Contains(cell, `"`)
+	return err
 }
 
 // rowRecord makes a record of a row.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"regexp"
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
@@ -118,4 +119,18 @@ func (in *input) withoutPictures(text string) string {
 	text, n := split.WithoutPictures(text)
 	in.LeaveOut(report.Pictures, n)
 	return text
+}
+
+// colourCode matches the escape sequences that colour the text of a terminal, or move its cursor.
+var colourCode = regexp.MustCompile("\x1b(\\[[0-9;:?]*[A-Za-z]|\\(B)")
+
+// withoutColours removes colour codes, which would run into the words after them, and counts them.
+func (in *input) withoutColours(text string) string {
+	if !strings.Contains(text, "\x1b") {
+		return text
+	}
+	return colourCode.ReplaceAllStringFunc(text, func(string) string {
+		in.LeaveOut("colour codes of terminals", 1)
+		return ""
+	})
 }

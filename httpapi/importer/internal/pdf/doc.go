@@ -12,4 +12,5 @@
 //	tables.go      finding tables by the white space between their columns
 //	hyphens.go     joining words that are divided at the end of a line
 //	symbols.go     the characters of symbol fonts
+//	unread.go      counting scans, pictures and attached files
 package pdf

@@ -53,8 +53,13 @@ type layoutReader struct {
 	left  int // the bytes of text that may still follow; negative once there are too many
 	// struck has the struck-out text of each page. It may end before the last page.
 	struck []struckLines
+	areas  []float64 // of each page, in square points
+	// garbled has the pages with control characters inside words. They are the raw codes of a font without a map to
+	// Unicode.
+	garbled map[int]bool
 
 	lines       []*pdfLine // of the current page
+	area        float64
 	flow, block int
 	// words and markedWords become text and marked of the current line.
 	words, markedWords markup.InlineText
@@ -86,6 +91,9 @@ func (l *layoutReader) read(r io.Reader) error {
 		text, tag, _ := strings.Cut(s.Text(), "<")
 		name, attributes, _ := strings.Cut(strings.TrimSuffix(tag, ">"), " ")
 		switch name {
+		case "page":
+			size := parseBox(attributes) // it has only a width and a height
+			l.area = size.left * size.top
 		case "flow":
 			l.flow++
 		case "block":
@@ -103,6 +111,7 @@ func (l *layoutReader) read(r io.Reader) error {
 			l.endLine()
 		case "/page":
 			l.pages = append(l.pages, pageText(l.lines))
+			l.areas = append(l.areas, l.area)
 			l.lines = nil
 			l.left-- // the form feed
 		}
@@ -135,8 +144,12 @@ func parseBox(attributes string) box {
 
 // addWord appends a word to the line. pdftotext also ends a word where its font changes, so only a gap is a space.
 func (l *layoutReader) addWord(text string) {
+	hasLetters := strings.ContainsFunc(text, unicode.IsLetter)
 	text = strings.Map(func(r rune) rune {
 		if r < ' ' { // it might be taken for softBreak or the end of a page
+			if hasLetters {
+				l.garbled[len(l.pages)] = true
+			}
 			return -1
 		}
 		return r

@@ -63,7 +63,7 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), pdfTimeout)
 	defer cancel()
 	struck, strikeOutErr := findStrikeOuts(ctx, file.Name())
-	layout := layoutReader{left: limit.MaxTextFile, struck: struck}
+	layout := layoutReader{left: limit.MaxTextFile, struck: struck, garbled: map[int]bool{}}
 	if err := runPDFToText(ctx, program, file.Name(), "-bbox-layout", layout.read); err != nil {
 		return markup.Document{}, err
 	}
@@ -95,11 +95,7 @@ func Read(r io.Reader, remarks report.Remarks) (markup.Document, error) {
 	if len(text) > limit.MaxTextFile {
 		return markup.Document{}, limit.ErrTooMuchText
 	}
-	for _, page := range pages {
-		if isBlank(page) {
-			remarks.LeaveOut("pages without text, which may be scanned", 1)
-		}
-	}
+	countUnread(ctx, file.Name(), &layout, remarks)
 	noteStrikeOuts(remarks, pages, struck, strikeOutErr)
 	doc.Text = text
 	return doc, nil
