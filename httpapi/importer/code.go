@@ -58,10 +58,13 @@ func readCode(in *input, yield func(record) bool) error {
 	if isMinified || generatedCode.MatchString(text[:min(len(text), 1<<10)]) {
 		return errGenerated
 	}
-	language := cmp.Or(languageOf(in.path), configLanguages[extension(in.path)])
+	yield(in.codeRecord(text, cmp.Or(languageOf(in.path), configLanguages[extension(in.path)])))
+	return nil
+}
+
+func (in *input) codeRecord(text, language string) record {
 	rec := in.textRecord("code", in.path, text, fields{"language": {text: language}})
 	rec.firstLine = 1
 	rec.sections = func(text string, o split.Options) []split.Section { return split.CodeSections(text, language, o) }
-	yield(rec)
-	return nil
+	return rec
 }

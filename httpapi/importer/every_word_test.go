@@ -52,7 +52,7 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 			`{"type":"image","url":"data:§(pictures, links and signatures in messages)"}]}]}`},
 		"f.jsonl": {`{"§":{"text":"§"},"§":{"§":[{"text":"§"}]},"bo":{"n":"§(fields "bo" around documents)"}}` + "\n" +
 			`{"ids":["§"],"documents":["§"],"shelf":"§"}`},
-		"f.html": {`<title>§</title><nav>§(menus and footers of pages)</nav><h1>§</h1>` +
+		"f.html": {`<title>§</title><script>§(scripts)</script><nav>§(menus and footers of pages)</nav><h1>§</h1>` +
 			`<p hidden>§</p><table><tr><th>§<th>§<tr><td>§<td>§</table><details><summary>§</summary>§</details>`},
 		"f.mbox": {"From \nFrom: § <a@b>\nBcc: §@b\nSubject: §\n" + mailGroup("mixed", mailPart("text/html", "§"),
 			mailGroup("alternative", mailPart("text/plain", "§(alternative versions of messages)"),
@@ -69,6 +69,8 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 		"f.docx": WordParts(Paragraph("Own", "§") + WordLine(WordRun("<w:strike/>", "§"),
 			WordRun("<w:vanish/>", "§(hidden texts)")) + "<w:tbl><w:tr><w:tc>" + Paragraph("", "§") + "</w:tc></w:tr></w:tbl>"),
 		"f.xlsx": ExcelParts(SheetOf("id,text,§\n§,§,§,§\n"), SheetOf("§\n§,§\n§,§,§\n")),
+		"f.xlsm": RichWorkbook(SheetData(HiddenRow("§", "§"))+
+			"<headerFooter><oddHeader>§(headers and footers of printed sheets)</oddHeader></headerFooter>", "hidden"),
 		"f.pptx": {"[Content_Types].xml", "<Types/>", "ppt/_rels/presentation.xml.rels", Relationships("slide", "1.xml"),
 			"ppt/presentation.xml", `<p:presentation><p:sldId r:id="r1"/></p:presentation>`,
 			"ppt/1.xml", "<p:sld><p:grpSp><p:sp>" + line + line + `</p:sp></p:grpSp><p:sp><p:cNvPr hidden="1"/>` +

@@ -97,6 +97,10 @@ func readHTML(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
+	if in.Kind == "" && len(page) <= limit.MaxTextFile && html.IsTemplate(page) {
+		yield(in.codeRecord(split.Tidy(page), "html"))
+		return nil
+	}
 	if extension(in.path) == ".xhtml" {
 		page = html.FromXHTML(page)
 	}

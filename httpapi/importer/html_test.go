@@ -71,3 +71,17 @@ func TestPartsOfMathMLStayApart(t *testing.T) {
 		t.Errorf("MathML: got %s", got)
 	}
 }
+
+func TestScriptsAreStoredOrCounted(t *testing.T) {
+	const script = "<script>function addUp() {}</script>"
+	for page, want := range map[string]string{
+		"{% extends 'base.html' %}\n<p>Add." + script:                           "```html⏎{% extends 'base.html' %}⏎<p>Add." + script + "⏎```",
+		"<ul>{{range .Items}}<li>{{.}}{{end}}</ul>" + script:                    script,
+		"<head>" + script + "<script src=a.js></script></head><p>Add." + script: "left out: [scripts:2]",
+		"<pre><b>{% extends 'base.html' %}</b></pre><p>Add {{ a }}.":            `"format":"html"`,
+	} {
+		if got := remarked(t, "f.html", page); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s", page, got)
+		}
+	}
+}

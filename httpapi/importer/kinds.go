@@ -38,7 +38,7 @@ var kinds = []kind{
 	{name: "pdf", extensions: []string{".pdf"}, read: readPDF, whole: true, version: 3},
 	{name: "json", extensions: []string{".json", ".ndjson", ".jsonl", ".geojson"}, read: readJSON,
 		begins: func(_ *input, head []byte) bool { return beginsJSON(head) }},
-	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true, version: 2,
+	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true, version: 3,
 		begins: func(_ *input, head []byte) bool { return beginsHTML.Match(head) }},
 	{name: "mail", extensions: []string{".eml", ".mbox", ".mbx"}, read: readMail,
 		begins: func(_ *input, head []byte) bool { return beginsMail.Match(head) }},
@@ -47,7 +47,7 @@ var kinds = []kind{
 	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
 	{name: "text", extensions: []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"},
 		read: readText, begins: func(*input, []byte) bool { return true }},
-	{name: "code", read: readCode, whole: true, version: 1}, // see languages
+	{name: "code", read: readCode, whole: true, version: 2}, // see languages
 	{name: "notebook", extensions: []string{".ipynb"}, read: readNotebook, whole: true, version: 1},
 	{name: "word", extensions: []string{".docx", ".docm", ".dotx"}, read: readWord,
 		whole: true, zipped: true, version: 1},

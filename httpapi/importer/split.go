@@ -18,6 +18,7 @@ type SplitOptions struct {
 // SplitText splits Markdown or plain text into snippets that can be understood alone:
 //
 //   - A heading begins a snippet, and each snippet begins with the path of its headings: "## Backups > Restore".
+//     A heading that is such a path already stays as it is, so that splitting a text again adds nothing.
 //   - No snippet is only a heading.
 //   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a
 //     sentence or a word. Code is cut at an empty line, so that a comment stays with its command.

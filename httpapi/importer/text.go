@@ -55,8 +55,11 @@ func readText(in *input, yield func(record) bool) error {
 		rec := in.textRecord("text", path.Base(in.path), text, nil)
 		rec.sections = split.TextSections
 		rec.firstLine = 1
-		if extension(in.path) == ".log" {
+		switch {
+		case extension(in.path) == ".log":
 			rec.sections = split.PlainSections
+		case extension(strings.TrimSuffix(in.path, ".txt")) == ".rst": // Sphinx publishes its sources as .rst.txt
+			rec.sections = split.RSTSections
 		}
 		if part > 1 {
 			rec.id = fmt.Sprintf("%s:%d", in.path, part)

@@ -13,7 +13,7 @@ import (
 )
 
 // notText maps the elements that are removed to their names in Source.LeftOut. Those with "" have nothing that people
-// read.
+// read, or are counted elsewhere.
 var notText = map[string]string{
 	"head": "", "script": "", "style": "", "link": "", "meta": "", "title": "", "template": "", "input": "",
 	"source": "", "datalist": "", "rp": "", "rt": report.RubyAnnotations, "rtc": report.RubyAnnotations,

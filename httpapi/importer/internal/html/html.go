@@ -49,6 +49,32 @@ func Charset(page []byte) string {
 	return ""
 }
 
+// templateTag matches a statement of Jinja, Django, Liquid, Go's templates or Handlebars.
+var templateTag = regexp.MustCompile(`\{%-?\s*(extends|block|include|import|from|load|macro|if|for)\s|` +
+	`\{\{-?\s*(define|template|block|range|if|with|#if|#each)\s`)
+
+// IsTemplate reports whether a file is the source of pages. Statements in a page's scripts and examples don't count.
+func IsTemplate(page string) bool {
+	if !strings.Contains(page, "{%") && !strings.Contains(page, "{{") {
+		return false
+	}
+	quoting := 0 // how many elements that show or hold code are open
+	tokens := html.NewTokenizer(strings.NewReader(page))
+	for kind := tokens.Next(); kind != html.ErrorToken; kind = tokens.Next() {
+		if kind == html.TextToken && quoting == 0 && templateTag.Match(tokens.Raw()) {
+			return true
+		}
+		switch name, _ := tokens.TagName(); {
+		case !slices.Contains([]string{"pre", "code", "tt", "script", "textarea", "template"}, string(name)):
+		case kind == html.StartTagToken:
+			quoting++
+		default:
+			quoting = max(quoting-1, 0)
+		}
+	}
+	return false
+}
+
 // LinkedFiles gives the files that a page refers to, by their addresses.
 type LinkedFiles interface {
 	StyleSheet(href string) StyleSheet
@@ -95,6 +121,11 @@ func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Doc
 	root, err := parseHTML(page)
 	if err != nil {
 		return markup.Document{}, err
+	}
+	for node := range root.Descendants() {
+		if node.Type == html.ElementNode && node.Data == "script" && node.FirstChild != nil {
+			r.LeaveOut("scripts", 1)
+		}
 	}
 	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
 	c.landmarks = findLandmarks(root)

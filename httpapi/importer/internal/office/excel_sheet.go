@@ -89,7 +89,11 @@ func (s *Sheet) readEnd(links map[string]link) {
 	before := s.budget.Used
 	var held int64 // about how many bytes s.urls takes
 	s.read(s.part, func(r io.Reader) error {
-		err := scanXML(afterRows(r), []string{"mergeCell", "hyperlink"}, func(e *element) bool {
+		err := scanXML(afterRows(r), []string{"mergeCell", "hyperlink", "headerFooter"}, func(e *element) bool {
+			if e.name == "headerFooter" {
+				s.remarks.LeaveOut("headers and footers of printed sheets", len(e.children))
+				return true
+			}
 			first, last := parseRange(e.attr("ref"))
 			if e.name == "mergeCell" && last.row > first.row {
 				s.mergedTo[first] = last.row

@@ -13,6 +13,7 @@ import (
 // indentation, with the comments and annotations above it and the indented lines below it. That holds for formatted
 // code in all common languages.
 type codeSplitter struct {
+	syntax
 	head, foot      string // the fences
 	target, largest size   // for the code itself
 	out             []Section
@@ -25,11 +26,14 @@ const maxCodeNesting = 6
 // definitions inside it, which get its first line as their heading.
 func CodeSections(text, language string, o Options) []Section {
 	fence := markup.FenceFor(text)
-	s := codeSplitter{head: fence + language + "\n", foot: "\n" + fence}
+	s := codeSplitter{syntax: syntaxOf(language), head: fence + language + "\n", foot: "\n" + fence}
 	s.target, s.largest = o.limits()
-	if language == "toml" && !s.target.holds(text) {
+	switch {
+	case language == "toml" && !s.target.holds(text):
 		s.splitTOML(text)
-	} else {
+	case language == "html": // a template's indentation says little about what encloses a line
+		s.add(text, nil)
+	default:
 		s.split(text, nil, -1, 0)
 	}
 	return s.out
@@ -52,14 +56,14 @@ func (s *codeSplitter) splitTOML(text string) {
 
 // split adds the definitions of text that are indented by more than outer. They are inside those of path.
 func (s *codeSplitter) split(text string, path []string, outer, depth int) {
-	level := leastIndent(text, outer)
+	level := s.leastIndent(text, outer)
 	if level == len(text) || depth == maxCodeNesting {
 		s.add(text, path)
 		return
 	}
 	frame := sizeOf(s.head + s.foot)
 	if len(path) > 0 {
-		frame = frame.plus(sizeOf("# " + strings.Join(path, " > ")))
+		frame = frame.plus(sizeOf("# " + strings.Join(path, between)))
 	}
 	target := s.target.minus(frame)
 	largest := s.largest.minus(frame)
@@ -68,7 +72,7 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 		s.add(text[from:at], path)
 		from = at
 	}
-	for _, d := range definitions(text, level) {
+	for _, d := range s.definitions(text, level) {
 		switch {
 		case !largest.holds(d.text):
 			flush()
@@ -108,25 +112,28 @@ type definition struct {
 }
 
 // definitions divides code, without gaps, at the statements that are indented by level.
-func definitions(code string, level int) (out []definition) {
+func (s syntax) definitions(code string, level int) (out []definition) {
 	var current definition
 	var start, at int // the offsets of the current definition and of the current line
 	comments := -1    // where the comments above the next line begin
+	inAnnotation := false
 	for line := range strings.Lines(code) {
 		indent, text := indentOf(line)
 		switch {
 		case text == "":
+		case inAnnotation && (indent > level || continues(text)): // the annotation has several lines
 		case indent > level:
-			if !precedes(text) {
+			if !s.precedes(text) {
 				current.declares = true
 				comments = -1
 			}
 		case continues(text):
 			comments = -1
-		case precedes(text):
+		case s.precedes(text):
 			if comments < 0 {
 				comments = at
 			}
+			inAnnotation = indent == level && s.annotates(text)
 		case indent == level:
 			begin := at
 			if comments >= 0 {
@@ -142,6 +149,7 @@ func definitions(code string, level int) (out []definition) {
 		default:
 			comments = -1
 		}
+		inAnnotation = inAnnotation && comments >= 0
 		at += len(line)
 	}
 	current.text = code[start:]
@@ -150,18 +158,16 @@ func definitions(code string, level int) (out []definition) {
 }
 
 // leastIndent returns the least indentation of a statement that is greater than above; len(code) if there is none.
-func leastIndent(code string, above int) int {
+func (s syntax) leastIndent(code string, above int) int {
 	least := len(code)
 	for line := range strings.Lines(code) {
 		indent, text := indentOf(line)
-		if indent > above && beginsStatement(text) {
+		if indent > above && text != "" && !continues(text) && !s.precedes(text) {
 			least = min(least, indent)
 		}
 	}
 	return least
 }
-
-func beginsStatement(line string) bool { return line != "" && !continues(line) && !precedes(line) }
 
 func indentOf(line string) (indent int, text string) {
 	text = strings.TrimLeft(line, " \t")
@@ -174,28 +180,58 @@ func continues(line string) bool {
 	switch word {
 	case "end", "else", "elif", "elsif", "except", "catch", "finally", "rescue", "fi", "done", "esac", "then", "do",
 		"where", "begin":
-		return !strings.HasPrefix(line[len(word):], "_") // end_time is a name
+		return strings.IndexAny(line[len(word):], "_(<") != 0 // end_time is a name, and then( begins a method
 	}
 	return strings.IndexByte(")]}{", line[0]) >= 0
 }
 
-// precedes reports whether a line is a comment or an annotation, which belongs to the statement after it.
-func precedes(line string) bool {
-	for _, prefix := range []string{"//", "/*", "* ", "*/", "#", "--", ";;", "%", "@", "[", "template"} {
-		if strings.HasPrefix(line, prefix) {
-			return !strings.HasPrefix(line, "#define") && !strings.HasPrefix(line, "#include")
-		}
+// syntax has the beginnings of a language's comments and annotations.
+type syntax struct{ comments, annotations []string }
+
+func syntaxOf(language string) syntax {
+	s := syntax{comments: []string{"//", "/*", "* ", "*/", "#"}, annotations: []string{"@"}}
+	switch language {
+	case "javascript", "jsx", "typescript", "tsx", "vue", "svelte", "css", "scss": // "#" begins a name
+		s.comments = s.comments[:len(s.comments)-1]
+	case "sql", "lua", "haskell":
+		s.comments = append(s.comments, "--")
+	case "clojure", "sh":
+		s.comments = append(s.comments, ";;")
+	case "erlang", "objectivec": // the latter shares its extension with MATLAB, and "@" begins its classes
+		s = syntax{comments: append(s.comments, "%")}
+	case "rust", "php":
+		s.annotations = []string{"#["}
+	case "c", "cpp", "csharp", "fsharp", "powershell":
+		s.annotations = []string{"[", "template<", "template <"}
 	}
-	return line == "*"
+	return s
+}
+
+// precedes reports whether a line is a comment or an annotation, which belongs to the statement after it.
+func (s syntax) precedes(line string) bool {
+	if strings.HasPrefix(line, "#define") || strings.HasPrefix(line, "#include") {
+		return false
+	}
+	return line == "*" || hasPrefix(line, s.comments) || s.annotates(line)
+}
+
+// annotates reports whether a line begins an annotation, and has no definition after that: "@Test void run() {".
+func (s syntax) annotates(line string) bool {
+	opensBody := strings.HasSuffix(line, "{") && strings.Count(line, "(") == strings.Count(line, ")")
+	return hasPrefix(line, s.annotations) && !opensBody
+}
+
+func hasPrefix(line string, prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(line, prefix) })
 }
 
 var (
 	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|` +
 		`object|def|fn|func?|function)\b`)
 	// method matches "void run(" and "async run(", but also "if (".
-	method      = regexp.MustCompile(`^[\w<>\[\],:*&?~ ]+\(`)
+	method      = regexp.MustCompile(`^[\w<>\[\],:*&?~#$ ]+\(`)
 	controlWord = regexp.MustCompile(
-		`^(if|for|foreach|while|switch|return|with|using|lock|match|when|await|raise|throw)\b`)
+		`^(if|for|foreach|while|switch|catch|return|with|using|lock|match|when|await|raise|throw)\b`)
 )
 
 // isDeclaration reports whether a line begins a type or a function, rather than a statement inside one.

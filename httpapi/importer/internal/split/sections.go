@@ -1,7 +1,6 @@
 package split
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 
@@ -30,52 +29,16 @@ func MarkdownSections(text string) []Section {
 	if tooIntricate(text) {
 		return PlainSections(text, Options{})
 	}
-	var (
-		out     []Section
-		current Section
-		levels  []int   // of current.path
-		empty   []block // headings without text that wait for a section to join
-	)
-	// end finishes the current section. nextLevel is the level of the heading after it, or 0 at the end of the text.
-	end := func(nextLevel int) {
-		switch {
-		case len(current.blocks) > 0:
-			out = append(out, current)
-		case len(current.path) == 0, nextLevel > current.level: // the heading is in the paths of its subsections
-			return
-		default:
-			text := strings.Repeat("#", current.level) + " " + strings.Join(current.path[current.shown:], " > ")
-			empty = append(empty, block{kind: headingBlock, text: text})
-		}
-		current.shown = len(current.path)
-		if len(out) > 0 {
-			last := &out[len(out)-1]
-			last.blocks = append(last.blocks, empty...)
-			empty = nil
-		}
-	}
+	var o outline
 	root := markdownParser.Parse(gtext.NewReader([]byte(text)))
 	for _, span := range children(root, text, 0, len(text)) {
-		heading, ok := span.node.(*ast.Heading)
-		if !ok {
-			current.blocks = append(current.blocks, span.blocks(text)...)
-			continue
+		if heading, ok := span.node.(*ast.Heading); !ok {
+			o.current.blocks = append(o.current.blocks, span.blocks(text)...)
+		} else if name := headingText(heading, text); name != "" {
+			o.begin(name, heading.Level)
 		}
-		name := headingText(heading, text)
-		if name == "" {
-			continue
-		}
-		end(heading.Level)
-		outer, _ := slices.BinarySearch(levels, heading.Level) // how many headings enclose this one
-		levels = append(levels[:outer], heading.Level)
-		path := append(slices.Clip(current.path[:outer]), name)
-		current = Section{path: path, level: heading.Level, shown: min(current.shown, outer)}
 	}
-	end(0)
-	if len(empty) > 0 {
-		out = append(out, Section{blocks: empty})
-	}
-	return out
+	return o.sections()
 }
 
 func headingText(heading *ast.Heading, source string) string {
@@ -269,15 +232,4 @@ func SlideSections(text string, _ Options) (sections []Section) {
 		return MarkdownSections(strings.ReplaceAll(text, slideEnd, ""))
 	}
 	return sections
-}
-
-// TextSections divides a text that may be plain, or have headings like those of Markdown or reStructuredText.
-func TextSections(text string, o Options) []Section {
-	for _, mark := range []string{"\n\n# ", "\n\n## ", "\n==="} {
-		// At the start of the text, nothing precedes the mark.
-		if strings.Contains(text, mark) || strings.HasPrefix(text, mark[2:]) {
-			return MarkdownSections(text)
-		}
-	}
-	return PlainSections(text, o)
 }

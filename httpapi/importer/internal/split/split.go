@@ -2,7 +2,6 @@ package split
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
@@ -48,6 +47,8 @@ type Section struct {
 	level  int      // of the innermost heading, 1 to 6
 	shown  int      // how many headings of path an earlier section has shown
 	blocks []block
+	// hadPath means that the heading was written as a path.
+	hadPath bool
 }
 
 // AddLine appends a line that says something about the section, and shouldn't be a snippet by itself.
@@ -153,7 +154,7 @@ func (s *Section) heading(room size) (heading string, rest []string) {
 		if length(s.path[from:]) > room.bytes { // don't join long headings only to find that they don't fit
 			continue
 		}
-		heading = marks + strings.Join(s.path[from:], " > ")
+		heading = marks + strings.Join(s.path[from:], between)
 		if room.holds(heading) {
 			return heading, s.path[min(s.shown, from):from]
 		}
@@ -399,8 +400,7 @@ func cutCode(code string, room size) (first, rest string) {
 
 // isComment reports whether a line of commands, without its indentation, is a comment.
 func isComment(line string) bool {
-	return slices.ContainsFunc([]string{"#", "//", "/*", "* ", "*/", "-- ", ";", "% ", "REM ", "::"},
-		func(mark string) bool { return strings.HasPrefix(line, mark) })
+	return hasPrefix(line, []string{"#", "//", "/*", "* ", "*/", "-- ", ";", "% ", "REM ", "::"})
 }
 
 // lastSentence returns the end of a paragraph: the whole sentences that fit into room, or else the last words.
