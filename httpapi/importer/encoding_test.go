@@ -42,7 +42,8 @@ func textsOf(name, content string, o Options) (string, error) {
 
 func TestAnEncodingIsNamedOrTheFileIsRefused(t *testing.T) {
 	forms := map[string]string{
-		"f.txt": "…\n", "f.md": "…\n", "f.py": "# …", "f.html": "<p>…", "f.json": `{"text":"…"}`, "f.csv": "id,text\n1,…\n",
+		"f.txt": "…\n", "f.md": "…\n", "f.py": "# …", "f.html": "<p>…",
+		"f.json": `{"text":"…"}`, "f.csv": "id,text\n1,…\n",
 		"late.csv": "text\n" + strings.Repeat(strings.Repeat("x ", 500)+"\n", sampleBytes/900) + "…\n",
 		"f.ipynb":  `{"cells":[{"source":"…"}]}`,
 	}
@@ -114,6 +115,9 @@ func TestInvalidBytesRefuseTheWholeFile(t *testing.T) {
 	}
 	if _, err := textsOf("f.txt", "\x81\x8d", Options{Encoding: "windows-1252"}); !errors.Is(err, ErrEncoding) {
 		t.Errorf("bytes that the named encoding lacks: %v", err)
+	}
+	if got := read(t, "f.csv", "text\nx\x00\n", Options{}); !strings.Contains(got, "line 2 has a NUL character") {
+		t.Errorf("a NUL: got %s", got)
 	}
 	if _, err := textsOf("f.txt", "x", Options{Encoding: "klingon"}); err == nil {
 		t.Error("no error for an unknown encoding")

@@ -45,7 +45,8 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 	line := "<a:p><a:r><a:t>§</a:t></a:r></a:p>"
 	files := map[string][]string{ // the content, or the parts of a zip file
 		"f.pdf": {pdfColumnAt(72, "§ §/§") + pdfColumnAt(300, "§/§")},
-		"f.json": {`{"title":"§","id":"§","tags":["§"],"by":{"name":"§"},"blob":"§(fields "blob" around documents)` + long +
+		"f.json": {`{"title":"§","id":"§","tags":["§"],"by":{"name":"§"},` +
+			`"blob":"§(fields "blob" around documents)` + long +
 			`","§":[{"title":"§","content":"§"},"§(strings in lists of documents)",{"role":"user","content":[` +
 			`{"type":"text","text":"§"},{"type":"tool_use","input":{"to":"§","list":["§"]}},` +
 			`{"type":"tool_result","content":[{"type":"text","text":"§"}]},` +
@@ -67,11 +68,13 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 		"f.ipynb": {`{"cells":[{"cell_type":"markdown","source":["§"]},{"cell_type":"raw","source":"§"},` +
 			`{"cell_type":"code","source":"§","outputs":[{"text":"§(outputs of notebooks)"}]}]}`},
 		"f.docx": WordParts(Paragraph("Own", "§") + WordLine(WordRun("<w:strike/>", "§"),
-			WordRun("<w:vanish/>", "§(hidden texts)")) + "<w:tbl><w:tr><w:tc>" + Paragraph("", "§") + "</w:tc></w:tr></w:tbl>"),
+			WordRun("<w:vanish/>", "§(hidden texts)")) +
+			"<w:tbl><w:tr><w:tc>" + Paragraph("", "§") + "</w:tc></w:tr></w:tbl>"),
 		"f.xlsx": ExcelParts(SheetOf("id,text,§\n§,§,§,§\n"), SheetOf("§\n§,§\n§,§,§\n")),
 		"f.xlsm": RichWorkbook(SheetData(HiddenRow("§", "§"))+
 			"<headerFooter><oddHeader>§(headers and footers of printed sheets)</oddHeader></headerFooter>", "hidden"),
-		"f.pptx": {"[Content_Types].xml", "<Types/>", "ppt/_rels/presentation.xml.rels", Relationships("slide", "1.xml"),
+		"f.pptx": {"[Content_Types].xml", "<Types/>",
+			"ppt/_rels/presentation.xml.rels", Relationships("slide", "1.xml"),
 			"ppt/presentation.xml", `<p:presentation><p:sldId r:id="r1"/></p:presentation>`,
 			"ppt/1.xml", "<p:sld><p:grpSp><p:sp>" + line + line + `</p:sp></p:grpSp><p:sp><p:cNvPr hidden="1"/>` +
 				strings.Replace(line, "§", "§(hidden texts)", 1) + "</p:sp></p:sld>"},
@@ -108,7 +111,9 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 				t.Errorf("%s: %s is not in %s", name, word, stored)
 			}
 		}
-		maps.DeleteFunc(w.counted, func(what string, n int) bool { return slices.Contains(got.LeftOut, Omission{what, n}) })
+		maps.DeleteFunc(w.counted, func(what string, n int) bool {
+			return slices.Contains(got.LeftOut, Omission{what, n})
+		})
 		if len(w.counted) > 0 {
 			t.Errorf("%s: %v is not in %v", name, w.counted, got.LeftOut)
 		}
@@ -131,7 +136,8 @@ func TestRecordsInheritFromWhatEnclosesThem(t *testing.T) {
 				doc := got.Documents[0]
 				hasOwner := doc.Owner != nil && *doc.Owner == wire.Owner{Type: "user", ID: "ana"}
 				hasTime := doc.CreatedAt != nil && doc.CreatedAt.Year() == 2024
-				if !hasOwner || !hasTime || !strings.Contains(fmt.Sprintf("%s %v", doc.Metadata, got.LeftOut), "session") {
+				hasSession := strings.Contains(fmt.Sprintf("%s %v", doc.Metadata, got.LeftOut), "session")
+				if !hasOwner || !hasTime || !hasSession {
 					t.Errorf("%s: %+v with %s", file, doc, doc.Metadata)
 				}
 			}
@@ -190,7 +196,8 @@ func TestQuotationMarksMergeNoRows(t *testing.T) {
 		}
 	}
 	for _, table := range []string{"id,text\n1,\"Hello\nWell, yes\"\n", "id,text,n\n1,\"a, b\nc, d, e\nf, g\",2\n"} {
-		if got, err := ReadFile("f.csv", []byte(table), Options{}); err != nil || len(got.Documents) != 1 || got.Failures != nil {
+		got, err := ReadFile("f.csv", []byte(table), Options{})
+		if err != nil || len(got.Documents) != 1 || got.Failures != nil {
 			t.Errorf("a value of several lines in %q: %+v, %v", table, got, err)
 		}
 	}
@@ -236,5 +243,13 @@ func TestAnUnreadPDFSaysSo(t *testing.T) {
 		if got := remarked(t, "f.pdf", file); !strings.Contains(got, want) {
 			t.Errorf("got %s\nwant %s", got, want)
 		}
+	}
+}
+
+func TestANumberTypedAsTextGetsANote(t *testing.T) {
+	sheet := SheetOf("id,text,price,zip\n1,x,12.5,01234\n")
+	got, err := ReadFile("f.xlsx", []byte(ZipOf(t, ExcelParts(sheet)...)), Options{})
+	if err != nil || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], `"price"`) {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }

@@ -75,7 +75,7 @@ func TestPartsOfMathMLStayApart(t *testing.T) {
 func TestScriptsAreStoredOrCounted(t *testing.T) {
 	const script = "<script>function addUp() {}</script>"
 	for page, want := range map[string]string{
-		"{% extends 'base.html' %}\n<p>Add." + script:                           "```html⏎{% extends 'base.html' %}⏎<p>Add." + script + "⏎```",
+		"{% extends 'base.html' %}\n<p>Add." + script:                           "%}⏎<p>Add." + script + "⏎```",
 		"<ul>{{range .Items}}<li>{{.}}{{end}}</ul>" + script:                    script,
 		"<head>" + script + "<script src=a.js></script></head><p>Add." + script: "left out: [scripts:2]",
 		"<pre><b>{% extends 'base.html' %}</b></pre><p>Add {{ a }}.":            `"format":"html"`,

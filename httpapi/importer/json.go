@@ -415,7 +415,7 @@ func (v *values) object(around record, depth int) error {
 		namesOwner := name == "owner" || ownerField != "" && strings.HasPrefix(ownerField+".", name+".")
 		switch kind := v.dec.PeekKind(); {
 		case namesOwner && v.count > before:
-			return fmt.Errorf("%q comes too late for the documents above it; in so large an object, write it first", name)
+			return fmt.Errorf("%q comes after documents; in so large an object, write it first", name)
 		case kind == '[' && slices.Contains(columnNames, name):
 			passOn()
 			err = v.column(lists, name)

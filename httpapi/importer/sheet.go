@@ -265,6 +265,10 @@ func (r *recordRows) add(row office.Row) {
 			date, _ := r.formats[i].date(c.Text) // anything else stays text
 			c.Text = cmp.Or(date, c.Text)
 		}
+		isTextNumber := c.JSON == nil && (pointNumber.MatchString(c.Text) || commaNumber.MatchString(c.Text))
+		if isTextNumber && !r.in.isRaw(name) && !codes.MatchString(c.Text) {
+			r.in.Note(fmt.Sprintf("numbers that were typed as text stay text in the column %.60q", name))
+		}
 		rec.fields.keep(name, value{text: c.Text, json: c.JSON, shown: c.Shown})
 		if r.IsHidden(i) {
 			hiddenColumns = append(hiddenColumns, name)

@@ -374,7 +374,10 @@ func (in *input) readWholeTable(r *bufio.Reader, l *layout, yield func(record) b
 		return errNothing
 	}
 	in.Note("a table without a text column is stored as one document; for one of each row, name a column with --text")
-	above := markup.Literal(strings.Join(l.written, ""))
+	above := ""
+	for _, line := range l.written {
+		above += markup.Literal(strings.TrimRight(line, "\n"+string(l.separator))) + "\n"
+	}
 	header := l.top[l.above]
 	header = append(header, make([]string, max(0, widest(l.sample)-len(header)))...)
 	rows := [][]string{header}

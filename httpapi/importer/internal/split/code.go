@@ -78,7 +78,7 @@ func (s *codeSplitter) split(text string, path []string, outer, depth int) {
 			flush()
 			inner := path
 			// Inside a function, an "if" or a loop has a body too, but makes no heading.
-			isTopLevelBlock := depth == 0 && d.declares
+			isTopLevelBlock := depth == 0 && d.declares && d.opens
 			if isDeclaration(d.name) || isTopLevelBlock {
 				inner = append(slices.Clip(path), d.name)
 			}
@@ -109,6 +109,8 @@ type definition struct {
 	name string // its first line that is no comment, shortened
 	// declares is set if it has a body, and is no mere statement.
 	declares bool
+	// opens is set if its first line looks like the beginning of a block, and not like a line inside a long string.
+	opens bool
 }
 
 // definitions divides code, without gaps, at the statements that are indented by level.
@@ -139,12 +141,12 @@ func (s syntax) definitions(code string, level int) (out []definition) {
 			if comments >= 0 {
 				begin = comments
 			}
-			if current.name != "" {
+			if current.name != "" || current.declares { // a body without a name is the end of something else
 				current.text = code[start:begin]
 				out = append(out, current)
 				start = begin
 			}
-			current = definition{name: definitionName(text)}
+			current = definition{name: definitionName(text), opens: opensBlock.MatchString(text)}
 			comments = -1
 		default:
 			comments = -1
@@ -226,6 +228,7 @@ func hasPrefix(line string, prefixes []string) bool {
 }
 
 var (
+	opensBlock    = regexp.MustCompile(`([{(\[:=]|\b(do|then|AS))$|^[\w. ]+ = `)
 	declaringWord = regexp.MustCompile(`^(\w+ )*(class|struct|enum|interface|trait|impl|namespace|module|` +
 		`object|def|fn|func?|function)\b`)
 	// method matches "void run(" and "async run(", but also "if (".

@@ -37,7 +37,7 @@ func TestSplittingAgainChangesNothing(t *testing.T) {
 		text := ""
 		for i := range 1 + random.IntN(6) {
 			level := 1 + random.IntN(4)
-			if !strings.Contains(text, "word") { // an empty section at the very top would be moved behind the first text
+			if !strings.Contains(text, "word") { // an empty section at the top would move behind the first text
 				level = i + 1
 			}
 			text += fmt.Sprintf("%s H%d\n\n", strings.Repeat("#", level), i)
@@ -74,6 +74,17 @@ func TestCodeIsNeverHeadedWithTheDefinitionBeforeIt(t *testing.T) {
 				t.Errorf("%s is headed %q", c.second, heading)
 				break
 			}
+		}
+	}
+}
+
+func TestALineOfALongStringIsNoHeading(t *testing.T) {
+	code := "class A:\n  def run():\n    help = '''\nSome words.\n    '''\n" + strings.Repeat("    late = 1\n", 50) +
+		"  def next():\n    pass\n"
+	o := Options{Target: 100}
+	for _, text := range o.Snippets(CodeSections(code, "python", o)) {
+		if strings.HasPrefix(text, "# ") && strings.Contains(text, "late") {
+			t.Fatalf("got %q", text)
 		}
 	}
 }

@@ -101,7 +101,8 @@ func underlinedSections(text string, isRST bool, options Options) []Section {
 	)
 	addText := func(to int) {
 		for _, b := range paragraphs(text[from:to]) {
-			if b.text[0] == ' ' || b.text[0] == '\t' { // literal text or a directive's body, which needs its introduction
+			// Literal text and the body of a directive are indented, and need their introduction.
+			if hasPrefix(b.text, []string{"    ", "\t"}) || isRST && b.text[0] == ' ' {
 				b.kind = codeBlock
 			}
 			o.current.blocks = append(o.current.blocks, b)

@@ -108,7 +108,10 @@ func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err 
 		}
 	}
 	v.lines += bytes.Count(valid, []byte("\n"))
-	if len(valid) < nDst || errors.Is(err, encoding.ErrInvalidUTF8) {
+	switch {
+	case len(valid) < nDst && dst[len(valid)] == 0:
+		return 0, 0, fmt.Errorf("line %d has a NUL character; remove it, or %w", v.lines+1, ErrInvalid)
+	case len(valid) < nDst, errors.Is(err, encoding.ErrInvalidUTF8):
 		return 0, 0, fmt.Errorf("line %d is not valid %s text; %w", v.lines+1, cmp.Or(v.from, "UTF-8"), ErrInvalid)
 	}
 	return nDst, nSrc, err
