@@ -33,7 +33,7 @@ func (x *searcher) relevance(number uint64) (float64, error) {
 		relevance = min(relevance, x.capForSimilarName(d.Title+"\n"+content))
 	}
 	sharesDate := x.understanding.Around.Bounded() && x.understanding.Around.Has(d.CreatedMs)
-	if onlyName && !sharesDate && text.SharesOnlyName(x.names().question, d.Title+"\n"+content) {
+	if onlyName && !sharesDate && x.names().question.SharesOnlyName(d.Title+"\n"+content) {
 		relevance = min(relevance, rank.CorrectedNameRelevance)
 	}
 	return relevance, nil
@@ -45,7 +45,7 @@ type queryNames struct {
 	// typed are the names in the query as it was typed, and corrected those after the correction of typos.
 	typed, corrected text.Names
 	// question is the corrected query without the white space around it, which must not count as its length.
-	question string
+	question text.NameQuery
 }
 
 // names returns the queryNames of the search.
@@ -57,7 +57,7 @@ func (x *searcher) names() *queryNames {
 	wanted := rank.Wanted(x.q, x.q.Text)
 	corrected := rank.Wanted(x.q, cmp.Or(x.parsed, x.q.Text))
 	typed := text.NamesIn(analyzer, wanted)
-	x.queryNames = &queryNames{typed: typed, corrected: typed, question: strings.TrimSpace(corrected)}
+	x.queryNames = &queryNames{typed: typed, corrected: typed, question: text.NewNameQuery(strings.TrimSpace(corrected))}
 	if corrected != wanted {
 		x.queryNames.corrected = text.NamesIn(analyzer, corrected)
 	}
@@ -85,5 +85,5 @@ func (x *searcher) mayShareOnlyName(content string) bool {
 	if x.q.VectorWithoutNames && text.IsTurn(content) {
 		return false
 	}
-	return text.MayShareOnlyName(x.names().question, content)
+	return x.names().question.MayShareOnlyName(content)
 }

@@ -45,13 +45,16 @@ func (names Names) MixedUpIn(s string) bool { return names.converted().MixedUpIn
 // an inflected form of the query's name.
 func (names Names) MayBeMixedUpIn(s string) bool { return names.converted().MayBeMixedUpIn(s) }
 
-// SharesOnlyName reports whether the text s contains a name from the query, but none of the words that say what the
-// query asks about that name. An example is "Lucia has two cats" for "When is Lucia's birthday?"
-func SharesOnlyName(query, s string) bool { return language.SharesOnlyName(query, s) }
+// NameQuery is a query whose methods tell whether a text contains one of its names, but none of the words that say what
+// it asks about that name. An example is "Lucia has two cats" for "When is Lucia's birthday?"
+type NameQuery interface {
+	SharesOnlyName(s string) bool
+	// MayShareOnlyName is also true if s lacks even the name, which the document's title might contain.
+	MayShareOnlyName(s string) bool
+}
 
-// MayShareOnlyName is like SharesOnlyName, but is also true if s lacks even the name, which the document's title might
-// contain.
-func MayShareOnlyName(query, s string) bool { return language.MayShareOnlyName(query, s) }
+// NewNameQuery analyses a query, once for all its hits. The result belongs to one goroutine.
+func NewNameQuery(query string) NameQuery { return language.NewNameQuery(query) }
 
 // markNames sets Clause.Name for the words of the query that are names. It does so only for analyzers without a
 // stemmer, which expand a query's words to their other forms.

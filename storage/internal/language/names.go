@@ -25,10 +25,8 @@ func IsAnotherName(typed, candidate string, storedAsName bool) bool {
 	return names.IsAnother(typed, candidate, storedAsName)
 }
 
-// SharesOnlyName reports whether content has a name from the query, but nothing of what the query asks about that name.
-// An example is "Lucia has two cats" for "When is Lucia's birthday?"
-func SharesOnlyName(query, content string) bool { return names.SharesOnlyName(query, content) }
+// NameQuery is a query whose methods find the hits that share only a name with it.
+type NameQuery = names.NameQuery
 
-// MayShareOnlyName is like SharesOnlyName, but is also true if content lacks even the name, which the document's title
-// might contain.
-func MayShareOnlyName(query, content string) bool { return names.MayShareOnlyName(query, content) }
+// NewNameQuery analyses a query, once for all its hits.
+func NewNameQuery(query string) *NameQuery { return names.NewNameQuery(query) }

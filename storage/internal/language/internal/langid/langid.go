@@ -78,34 +78,65 @@ func isBeyondLatin1(r rune) bool { return r > unicode.MaxLatin1 }
 // Guess returns the language whose stop words occur most often in the query and the text together, or several languages
 // if they tie. The set is empty if no stop word occurs. Only the first maxGuessedWords words of each count, and most
 // capitalized words are ignored.
-func Guess(query, text string) (best Set) {
-	var votes [32]int // by the bit of each language
-	for _, s := range []string{query, text} {
-		seen := 0
-		for word := range strings.FieldsFuncSeq(s, lexicon.SeparatesWords) {
-			seen++
-			if seen > maxGuessedWords {
-				break
+func Guess(query, text string) Set { return NewQuery(query).Guess(text) }
+
+// Query is what the words of a query add to Guess, whatever the text.
+type Query struct {
+	votes votes
+	// opener is the first word, if it is capitalized.
+	opener string
+}
+
+// NewQuery analyses a query.
+func NewQuery(query string) (q Query) {
+	q.opener = q.votes.count(query)
+	return q
+}
+
+// Guess is the function Guess for this query.
+func (q Query) Guess(text string) Set {
+	q.votes.count(text)
+	// Many names are stop words somewhere: Ben, Mia, Lena. But a query's first word that the text lacks is more likely a
+	// question word.
+	if !strings.Contains(text, q.opener) {
+		q.votes.add(strings.ToLower(q.opener))
+	}
+	return q.votes.best()
+}
+
+// votes are counts of stop words, by the bit of each language.
+type votes [32]int
+
+// count adds the words of s that aren't capitalized. It returns the first word if that is capitalized.
+func (v *votes) count(s string) (opener string) {
+	seen := 0
+	for word := range strings.FieldsFuncSeq(s, lexicon.SeparatesWords) {
+		seen++
+		switch {
+		case seen > maxGuessedWords:
+			return opener
+		case !lexicon.IsCapitalized(word):
+			if strings.ContainsFunc(word, isBeyondLatin1) {
+				v[0]-- // against English
 			}
-			if lexicon.IsCapitalized(word) {
-				// Many names are stop words somewhere: Ben, Mia, Lena. But a query's first word that the text lacks is
-				// more likely a question word.
-				opensQuestion := seen == 1 && !strings.Contains(text, word)
-				if !opensQuestion {
-					continue
-				}
-				word = strings.ToLower(word)
-			} else if strings.ContainsFunc(word, isBeyondLatin1) {
-				votes[0]-- // against English
-			}
-			of := languagesOfWord()[word]
-			for i := 0; of>>i != 0; i++ {
-				votes[i] += int(of >> i & 1)
-			}
+			v.add(word)
+		case seen == 1:
+			opener = word
 		}
 	}
+	return opener
+}
+
+func (v *votes) add(word string) {
+	of := languagesOfWord()[word]
+	for i := 0; of>>i != 0; i++ {
+		v[i] += int(of >> i & 1)
+	}
+}
+
+func (v *votes) best() (best Set) {
 	most := 1
-	for i, n := range votes {
+	for i, n := range v {
 		switch {
 		case n > most:
 			most = n

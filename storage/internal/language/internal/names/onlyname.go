@@ -18,7 +18,7 @@ const maxQuestionWords = 32
 
 // askedWord is a word of a query.
 type askedWord struct {
-	word        string // in lower case, without accents
+	form
 	capitalized bool
 	// mayBeName is true if the query writes it like a name, or has no capital letters at all.
 	mayBeName bool
@@ -29,40 +29,64 @@ type askedWord struct {
 	foundAt int
 }
 
+// NameQuery is a query that is analysed once for all its hits. It belongs to one goroutine.
+type NameQuery struct {
+	query       string // empty if no name can dominate the query
+	inTitleCase bool
+	votes       langid.Query
+	// words has the result of askedWords for each language that a hit has suggested.
+	words map[langid.Set][]askedWord
+	// found is the memory for the result of wordsFoundAsNames.
+	found []askedWord
+}
+
+// NewNameQuery analyses a query.
+func NewNameQuery(query string) *NameQuery {
+	// No name dominates a pasted text. A script without spaces can't be split into words, so a hit would wrongly seem to
+	// share none with the query.
+	if len(query) > maxQuestionBytes || strings.ContainsFunc(query, lexicon.Unspaced) {
+		return &NameQuery{}
+	}
+	return &NameQuery{
+		query: query, inTitleCase: isInTitleCase(query), votes: langid.NewQuery(query),
+		words: map[langid.Set][]askedWord{},
+	}
+}
+
 // SharesOnlyName reports whether a text has a name of a query, and none of the words that say what the query asks about
 // that name. It is false if there are no such words, as in "Who is Ana?". A name is a run of words that both write with
 // a capital letter, so none is found in a script without capitals. "Ana and Ben" is one run.
-func SharesOnlyName(query, s string) bool { return foundRuns(wordsFoundAsNames(query, s)) == 1 }
+func (q *NameQuery) SharesOnlyName(s string) bool { return foundRuns(q.wordsFoundAsNames(s)) == 1 }
 
 // MayShareOnlyName is like SharesOnlyName, but also true if a title could supply the name. Titles capitalize ordinary
 // words too, so the query must have a capital letter that its beginning doesn't explain.
-func MayShareOnlyName(query, s string) bool {
-	asked := wordsFoundAsNames(query, s)
+func (q *NameQuery) MayShareOnlyName(s string) bool {
+	asked := q.wordsFoundAsNames(s)
 	if len(asked) == 0 {
 		return false
 	}
 	runs := foundRuns(asked)
 	hasSureName := slices.ContainsFunc(asked[1:], func(w askedWord) bool { return w.mayBeName && w.capitalized })
-	return runs == 1 || runs == 0 && hasSureName && !isInTitleCase(query)
+	return runs == 1 || runs == 0 && hasSureName && !q.inTitleCase
 }
 
 // wordsFoundAsNames returns the words of a query, with foundAt set for each word that the text s contains as a name. It
 // returns nil if s can't be a match by name alone: the query has no name, s contains a content word of the query other
 // than as a name, or s contains all the query's content words.
-func wordsFoundAsNames(query, s string) []askedWord {
-	if len(query) > maxQuestionBytes { // a pasted text, which no name dominates
+func (q *NameQuery) wordsFoundAsNames(s string) []askedWord {
+	if q.query == "" {
 		return nil
 	}
-	// A script without spaces can't be split into words, so the text would wrongly seem to share none with the query.
-	if strings.ContainsFunc(query, lexicon.Unspaced) {
-		return nil
+	language := q.votes.Guess(s)
+	if _, analysed := q.words[language]; !analysed {
+		q.words[language] = askedWords(q.query, language)
 	}
-	language := langid.Guess(query, s)
-	asked := askedWords(query, language)
+	asked := append(q.found[:0], q.words[language]...)
+	q.found = asked
 	if !slices.ContainsFunc(asked, func(w askedWord) bool { return w.mayBeName }) {
 		return nil
 	}
-	forms := formMatcher{english: language.MayBeEnglish()}
+	english := language.MayBeEnglish()
 	position := 0
 	for written := range strings.FieldsFuncSeq(s, lexicon.SeparatesWords) {
 		word := strings.ToLower(written)
@@ -72,16 +96,16 @@ func wordsFoundAsNames(query, s string) []askedWord {
 		if !isNameParticle(written) {
 			position++
 		}
-		word = lexicon.BaseLetters(word)
+		found := newForm(word)
 		for i := range asked {
 			w := &asked[i]
 			isName := w.mayBeName && lexicon.IsCapitalized(written)
 			matters := isName || !w.isFunctionWord
-			if !matters || !forms.match(w.word, word) {
+			if !matters || !w.matches(found, english) {
 				continue
 			}
 			// An English name has no other forms, so "Refunds" is only capitalized because it begins a sentence.
-			isInflected := forms.english && w.word != word
+			isInflected := english && w.word != found.word
 			if !isName || isInflected {
 				return nil
 			}
@@ -127,7 +151,7 @@ func askedWords(query string, language langid.Set) (asked []askedWord) {
 		isStopWord := language.HasStopWord(word) || lexicon.IsEnglishStopWord(word)
 		writtenLikeName := anyCase || lexicon.IsCapitalized(written)
 		asked = append(asked, askedWord{
-			word:        lexicon.BaseLetters(word),
+			form:        newForm(word),
 			capitalized: lexicon.IsCapitalized(written),
 			mayBeName:   writtenLikeName && !isStopWord && !language.IsCommonNounAfter(before),
 			// The lists of other languages lack many function words, and most languages have none.
@@ -171,13 +195,20 @@ const (
 	maxShorterEnding, maxLongerEnding         = 2, 4
 )
 
-// formMatcher compares words without an index or an analyzer.
-type formMatcher struct {
-	english bool
+// form is a word that is compared without an index or an analyzer.
+type form struct {
+	word      string // in lower case, without accents
+	irregular bool
 }
 
-// match reports whether two words in lower case are probably forms of the same word.
-func (m *formMatcher) match(a, b string) bool {
+func newForm(lowerCase string) form {
+	word := lexicon.BaseLetters(lowerCase)
+	return form{word, lexicon.IrregularForms()[word] != ""}
+}
+
+// matches reports whether two words are probably forms of the same word.
+func (f form) matches(other form, english bool) bool {
+	a, b := f.word, other.word
 	if a == b {
 		return true
 	}
@@ -186,14 +217,14 @@ func (m *formMatcher) match(a, b string) bool {
 	endingB := utf8.RuneCountInString(b[shared:])
 	onlyEndingsDiffer := min(endingA, endingB) <= maxShorterEnding && max(endingA, endingB) <= maxLongerEnding
 	sharedLetters := utf8.RuneCountInString(a[:shared])
-	if !m.english {
+	if !english {
 		return onlyEndingsDiffer && sharedLetters >= minSharedLetters
 	}
 	if onlyEndingsDiffer && sharedLetters >= minSharedEnglishLetters {
 		return true
 	}
 	// Stemming is slow, and only an irregular form begins with another letter than its stem.
-	if shared == 0 && lexicon.IrregularForms()[a] == "" && lexicon.IrregularForms()[b] == "" {
+	if shared == 0 && !f.irregular && !other.irregular {
 		return false
 	}
 	return lexicon.StemHash(a) == lexicon.StemHash(b)

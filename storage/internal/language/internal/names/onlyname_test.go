@@ -39,7 +39,7 @@ func TestATextThatSharesOnlyAName(t *testing.T) {
 		{"Tesla 是哪一年去世的？", "Tesla 于 1943 年去世。", false},
 		{"", "Lucia has two cats.", false},
 	} {
-		if got := SharesOnlyName(test.query, test.text); got != test.want {
+		if got := NewNameQuery(test.query).SharesOnlyName(test.text); got != test.want {
 			t.Errorf("%q and %q: got %v", test.query, test.text, got)
 		}
 	}
@@ -56,7 +56,7 @@ func TestATitleMayHaveTheOnlySharedName(t *testing.T) {
 		{"the backup schedule", "It runs every night.", false},
 		{"", "Has two cats.", false},
 	} {
-		if got := MayShareOnlyName(test.query, test.text); got != test.want {
+		if got := NewNameQuery(test.query).MayShareOnlyName(test.text); got != test.want {
 			t.Errorf("%q and %q: got %v", test.query, test.text, got)
 		}
 	}
@@ -71,11 +71,33 @@ func TestAPastedTextIsNoQuestion(t *testing.T) {
 		"a long word":  " " + strings.Repeat("x", room),
 		"a long ruler": strings.Repeat("-", room+1),
 	} {
-		if SharesOnlyName(question+pasted, hit) || MayShareOnlyName(question+pasted, hit) {
+		if NewNameQuery(question+pasted).SharesOnlyName(hit) || NewNameQuery(question+pasted).MayShareOnlyName(hit) {
 			t.Errorf("a query with %s counts as a question", name)
 		}
 	}
-	if !SharesOnlyName(question+strings.Repeat("-", room), hit) {
+	if !NewNameQuery(question + strings.Repeat("-", room)).SharesOnlyName(hit) {
 		t.Error("a query of 1 KiB doesn't count as a question")
+	}
+}
+
+func TestAQueryIsAnalysedOnceForEachLanguage(t *testing.T) {
+	q := NewNameQuery("When is Lucia's birthday?")
+	hits := map[string]bool{
+		"Lucia has two cats.": true, "The party is in May.": false, "Her birthday is in May, says Lucia.": false,
+		"Lucia hat zwei Katzen, die sie mit dem Rad zu der Schule bringt.": true,
+	}
+	for range 2 {
+		for hit, want := range hits {
+			if q.SharesOnlyName(hit) != want {
+				t.Errorf("after other hits, %q gives %v", hit, !want)
+			}
+		}
+	}
+	allocations := func(q *NameQuery) float64 {
+		return testing.AllocsPerRun(10, func() { q.MayShareOnlyName("she has two cats") })
+	}
+	long := NewNameQuery("When is the birthday of Lucia, who is Émile's Sister and lives in São Paulo with Zoë?")
+	if few, many := allocations(q), allocations(long); many > few {
+		t.Errorf("a further hit takes %v allocations, and %v with a shorter query", many, few)
 	}
 }
