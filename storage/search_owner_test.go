@@ -73,7 +73,12 @@ func TestSmallOwnersFindTheSameWithTheirOwnIndex(t *testing.T) {
 			t.Fatalf("turn %d:\n got %+v\nwant %+v, with a correction", turn, results[1], results[0])
 		}
 		if turn == 40 {
-			eventually(t, "the owners are loaded", func() bool { return loads.Load() == int64(len(owners)) })
+			eventually(t, "the owners are loaded", func() bool {
+				for _, o := range owners {
+					mustSearch(t, dbs[1], "c", snippet.Search{Text: "snippet", Owners: []snippet.Owner{o}})
+				}
+				return loads.Load() == int64(len(owners))
+			})
 			must(t, dbs[1].words.Purge(t.Context())) // runs after the last load, and drops tombstones
 		}
 	}

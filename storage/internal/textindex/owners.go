@@ -17,8 +17,9 @@ import (
 // one lookup. These indexes only save time: searches have the same results without them.
 //
 // A load costs as much as many searches, so the cache admits owners as LRU-K does: an owner gets an index at its K-th
-// search, where K grows with the cost of the load. If the cache is full, the least recently used index makes room only
-// if it wasn't used since the first of these searches. So owners that search in turns never evict each other.
+// search, by which the index would have saved what its load costs. If the cache is full, the least recently used index
+// makes room only if it wasn't used since the first of these searches. So owners that search in turns never evict each
+// other.
 //
 // Invariant W4: an owner's index in the cache has the texts of the view that it was loaded from, and every later commit
 // before the database has it. So it serves all views from that one on.
@@ -49,8 +50,15 @@ func (c *Counts) small() bool {
 	return c.Snippets <= smallOwnerSnippets && c.tokens <= smallOwnerTokens
 }
 
-// searchesBeforeLoad returns the K of a small owner. A load then costs each of these searches at most about 2 ms.
-func (c *Counts) searchesBeforeLoad() int { return int(3 + c.Snippets/128 + c.tokens/4096) }
+// searchesBeforeLoad returns the K of a small owner, given the segments and deltas that its searches read. The index
+// saves a search about 10 µs for each of them, which is also what the load takes for a snippet, and for 32 tokens.
+func (s *Search) searchesBeforeLoad(parts int) int {
+	const least = 3
+	if s.tiny() { // each search does the work of a load
+		return least
+	}
+	return least + int(s.Snippets+s.tokens/32)/max(parts, 1)
+}
 
 // matchesTexts reports whether the index has the terms that its analyzer finds in the stored texts and titles.
 func (x *Index) matchesTexts() bool { return x.version == text.Version && !x.oldTitles.Load() }
@@ -61,7 +69,7 @@ func (s *Search) mayUseOwnerIndexes() bool {
 
 // ownerIndexes returns the indexes of the searched owners for the view with the Raft index at. ok is false if one of
 // them has none; the search then counts toward its admission if the owners are small.
-func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
+func (s *Search) ownerIndexes(at uint64, parts int) (indexes []*text.OwnerIndex, ok bool) {
 	if !s.mayUseOwnerIndexes() {
 		return nil, false
 	}
@@ -79,7 +87,7 @@ func (s *Search) ownerIndexes(at uint64) (indexes []*text.OwnerIndex, ok bool) {
 		}
 		// The search has only the sum of its owners' counts, so it takes their mean for the size of this one.
 		likelyFits := s.small() && cache.mayHold(s.tokens/int64(len(s.numbers)))
-		if likelyFits && cache.admits(id, s.searchesBeforeLoad(), now) {
+		if likelyFits && cache.admits(id, s.searchesBeforeLoad(parts), now) {
 			// If the queue is full, later searches repeat the request.
 			trySend(s.indexes.ownerRequests, ownerOfIndex{s.x, s.Known[i]})
 		}

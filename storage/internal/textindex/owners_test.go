@@ -60,10 +60,11 @@ func (f *fixture) write(o snippet.Owner, content string) {
 	f.add(1, func(uint64) (snippet.Owner, string) { return o, content })
 }
 
-// searchOften searches until any small owner has requested its index, and reports whether the next search has it.
+// searchOften searches until a small owner has requested its index, and reports whether the next search has it.
 func (f *fixture) searchOften(o snippet.Owner) bool {
-	largest := Counts{Snippets: smallOwnerSnippets, tokens: smallOwnerTokens}
-	for range largest.searchesBeforeLoad() {
+	s, err := f.Search(memoryView{db: f.db}, new(f.coll), []snippet.Owner{o})
+	f.must(err)
+	for range 2 * s.searchesBeforeLoad(1) {
 		if usesOwnerIndexes(f.open([]snippet.Owner{o})) || len(f.ownerRequests) > 0 {
 			break
 		}
@@ -257,12 +258,22 @@ func TestOwnerIndexesStayWithinTheirMemory(t *testing.T) {
 	}
 }
 
-func TestALargerOwnerNeedsMoreSearchesForItsIndex(t *testing.T) {
-	for _, c := range []struct{ snippets, words, searches int }{{100, 10, 3}, {1000, 10, 12}, {10, 5000, 15}} {
-		f, o := newFixture(t, Options{CacheBytes: 384 << 20}), numberedOwner(1)
+func TestAnOwnerGetsItsIndexOnceItPays(t *testing.T) {
+	for _, c := range []struct{ snippets, words, segments, collection, searches int }{
+		{snippets: 4, words: 8, searches: 8},
+		{snippets: 240, words: 32, searches: 483},
+		{snippets: 240, words: 32, segments: 5, searches: 83},
+		{snippets: 10, words: 3200, searches: 1013},
+		{snippets: 100, words: 10, collection: 1 << 20, searches: 3},
+	} {
+		f, o := newFixture(t, Options{SegmentSnippets: 1000, CacheBytes: 384 << 20}), numberedOwner(1)
+		for range c.segments {
+			f.add(1000, func(uint64) (snippet.Owner, string) { return numberedOwner(2), "other" })
+		}
 		f.add(c.snippets, func(uint64) (snippet.Owner, string) { return o, strings.Repeat("word ", c.words) })
+		f.coll.Snippets = uint64(c.collection)
 		searches := 0
-		for ; len(f.ownerRequests) == 0 && searches < 100; searches++ {
+		for ; len(f.ownerRequests) == 0 && searches < 2000; searches++ {
 			f.open([]snippet.Owner{o})
 		}
 		if searches != c.searches {

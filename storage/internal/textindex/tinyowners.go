@@ -22,6 +22,11 @@ const (
 	tinyIndexBytes       = 1 << 20
 )
 
+func (s *Search) tiny() bool {
+	maxTokens := min(int64(s.coll.Snippets/snippetsPerTinyToken), tinyOwnerTokens)
+	return s.tokens < maxTokens && s.Snippets <= tinyOwnerSnippets
+}
+
 // OwnerReader reads the texts of owners. It is optional for the Reader of a search.
 type OwnerReader interface {
 	// OwnedTexts yields the texts of an owner, in order. It uses point reads, so it is too slow for a large owner.
@@ -36,9 +41,7 @@ func (s *Search) IndexTinyOwners(ctx context.Context, whole *text.Index) {
 		return
 	}
 	s.partsChosen = true
-	maxTokens := min(int64(s.coll.Snippets/snippetsPerTinyToken), tinyOwnerTokens)
-	tiny := s.tokens < maxTokens && s.Snippets <= tinyOwnerSnippets
-	if !tiny || s.texts == nil || !s.mayUseOwnerIndexes() {
+	if !s.tiny() || s.texts == nil || !s.mayUseOwnerIndexes() {
 		return
 	}
 	var indexes []*text.OwnerIndex
