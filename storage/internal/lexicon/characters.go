@@ -1,6 +1,7 @@
 package lexicon
 
 import (
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 )
@@ -31,20 +32,21 @@ var pairedScripts = []*unicode.RangeTable{
 	unicode.Tai_Le, unicode.New_Tai_Lue, unicode.Tai_Tham, unicode.Tai_Viet, unicode.Javanese, unicode.Balinese,
 }
 
-// classes is a lookup table for the Basic Multilingual Plane.
-var classes = func() (table [1 << 16]Class) {
-	for r := range table {
-		table[r] = findClass(rune(r))
-	}
-	return table
-}()
+// classes memoizes the classes of the Basic Multilingual Plane, plus one. Filling it at once would take a third of the
+// program's start.
+var classes [1 << 16]atomic.Uint32
 
 // ClassOf returns the class of a character.
 func ClassOf(r rune) Class {
-	if int(r) < len(classes) {
-		return classes[r]
+	if int(r) >= len(classes) {
+		return findClass(r)
 	}
-	return findClass(r)
+	if known := classes[r].Load(); known != 0 {
+		return Class(known - 1)
+	}
+	class := findClass(r)
+	classes[r].Store(uint32(class) + 1)
+	return class
 }
 
 func findClass(r rune) Class {
