@@ -8,6 +8,7 @@
 //	governor.go      the watermarks, and the background loop
 //	pressure.go      shrinking the caches, and letting them grow again
 //	heap.go          Go's soft memory limit
+//	quiet.go         returning the free heap of a quiet node
 //	malloc_linux.go  the C allocator
 //	process.go       measuring the process and the machine
 package memory
@@ -93,6 +94,8 @@ type Governor struct {
 	used    func() int64
 	release func()
 
+	// charged is the memory of other processes that used includes.
+	charged atomic.Int64
 	// reserved is a copy of Budget.Reserved. shortage is usually 0. While the node has no room for any cache, shortage
 	// is the memory limit that it would need.
 	reserved, shortage atomic.Int64
@@ -129,9 +132,9 @@ func Start(limit int64, store Store, budget Budget, log *slog.Logger) *Governor 
 		limit:   limit,
 		store:   store,
 		log:     log,
-		used:    func() int64 { return int64(Used()) },
 		release: releaseGarbage,
 	}
+	g.used = func() int64 { return int64(Used()) + g.charged.Load() }
 	g.start(budget)
 	return g
 }
@@ -147,6 +150,7 @@ func (g *Governor) start(budget Budget) {
 	g.flushes = make(chan chan struct{}, 1)
 	g.SetBudget(budget)
 	g.loops.Go(func() { keepTrimmingMalloc(ctx) })
+	g.loops.Go(func() { keepReleasingWhenQuiet(ctx) })
 	if g.limit == 0 {
 		return
 	}
@@ -160,6 +164,9 @@ func (g *Governor) Close() {
 	g.stop()
 	g.loops.Wait()
 }
+
+// Charge counts memory of a child process as the node's own. A negative number gives it back.
+func (g *Governor) Charge(bytes int64) { g.charged.Add(bytes) }
 
 // SetBudget replaces the budget.
 func (g *Governor) SetBudget(b Budget) {
