@@ -123,6 +123,7 @@ func (s *Server) Serve(l net.Listener) error { return s.transport.Serve(l) }
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	defer s.recorder.Close()
+	defer s.opts.Parser.Close()
 	return s.transport.Shutdown(ctx)
 }
 

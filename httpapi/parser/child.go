@@ -15,7 +15,7 @@ import (
 )
 
 // The parent writes a job and then its Size bytes of input. The child writes a message for each item, and a last one
-// without an item. Both run the same program, so the format (gob) needs no version.
+// without an item. Then another job may follow. Both run the same program, so the format (gob) needs no version.
 
 type job struct {
 	// Name and Options describe the file to parse.
@@ -27,7 +27,9 @@ type job struct {
 	Split *importer.SplitOptions
 
 	Size int
-	// Memory is the hard limit on address space, and Heap the size from which the child collects garbage eagerly.
+	// Temp is the directory for temporary files, which the parent removes after the job.
+	Temp string
+	// Memory is the limit on address space, and Heap the size from which the child collects garbage eagerly.
 	Memory, Heap int64
 	Timeout      time.Duration
 }
@@ -50,7 +52,7 @@ const (
 	maxNotes = 20
 )
 
-// Main runs one job from standard input in a child process of a Pool, and returns the exit code.
+// Main runs the jobs from standard input in a child process of a Pool, and returns the exit code.
 func Main() int {
 	if err := serve(os.Stdin, os.Stdout, parse); err != nil {
 		fmt.Fprintln(os.Stderr, "parser:", err)
@@ -62,29 +64,39 @@ func Main() int {
 // parseFunc runs a job. It calls send with each item, and returns the last message.
 type parseFunc func(j job, data []byte, send func(Item) error) (message, error)
 
+// serve runs jobs until the parent closes stdin, or ends.
 func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 	// The input follows the job on stdin. Given an unbuffered reader, gob would add a buffer and read past the job.
 	in := bufio.NewReader(stdin)
 	out := bufio.NewWriter(stdout)
-	var j job
-	if err := gob.NewDecoder(in).Decode(&j); err != nil {
-		return fmt.Errorf("read the job: %w", err)
-	}
-	if err := limitProcess(j.Memory, j.Timeout); err != nil {
-		return fmt.Errorf("limit the process: %w", err)
-	}
-	debug.SetMemoryLimit(j.Heap)
+	jobs := gob.NewDecoder(in)
+	messages := gob.NewEncoder(out)
 	debug.SetMaxStack(maxStack)
-	data := make([]byte, j.Size)
-	if _, err := io.ReadFull(in, data); err != nil {
-		return fmt.Errorf("read the input: %w", err)
+	var limits processLimits
+	for {
+		var j job
+		switch err := jobs.Decode(&j); {
+		case errors.Is(err, io.EOF):
+			return nil
+		case err != nil:
+			return fmt.Errorf("read the job: %w", err)
+		}
+		if err := errors.Join(limits.set(j.Memory, j.Timeout), os.Setenv("TMPDIR", j.Temp)); err != nil {
+			return fmt.Errorf("limit the process: %w", err)
+		}
+		debug.SetMemoryLimit(j.Heap)
+		data := make([]byte, j.Size)
+		if _, err := io.ReadFull(in, data); err != nil {
+			return fmt.Errorf("read the input: %w", err)
+		}
+		last, err := parse(j, data, func(item Item) error { return messages.Encode(message{Item: &item}) })
+		if err != nil {
+			last = failure(err)
+		}
+		if err := errors.Join(messages.Encode(last), out.Flush()); err != nil {
+			return err
+		}
 	}
-	encoder := gob.NewEncoder(out)
-	last, err := parse(j, data, func(item Item) error { return encoder.Encode(message{Item: &item}) })
-	if err != nil {
-		last = failure(err)
-	}
-	return errors.Join(encoder.Encode(last), out.Flush())
 }
 
 // failure returns the last message of a job that has failed.

@@ -23,12 +23,32 @@ func killAsGroup(cmd *exec.Cmd) {
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 }
 
-// limitProcess limits this process and its children to so much more memory than it has now, and to so much CPU time.
+// processLimits are the resource limits of this process and its children.
+type processLimits struct {
+	// size and data are the bytes of address space and of data before the first job.
+	size, data uint64
+}
+
+// set limits the next job to so much memory. The first call also limits the CPU time, which ends the process if the
+// parent can't any more. It allows two timeouts, because a child begins jobs during one.
 //
 // RLIMIT_DATA alone is not enough: Go reserves address space first and then maps memory over it, and the kernel checks
 // only growth of the address space against that limit. RLIMIT_AS alone would give a child program all the address space
-// that Go reserves at its start. The limit on CPU time ends the process if the parent can't any more.
-func limitProcess(memory int64, cpu time.Duration) error {
+// that Go reserves at its start.
+func (l *processLimits) set(memory int64, timeout time.Duration) error {
+	if l.size == 0 {
+		if err := l.begin(2 * timeout); err != nil {
+			return err
+		}
+	}
+	return errors.Join(
+		setLimit(unix.RLIMIT_AS, l.size+uint64(memory), l.size+MaxMemory),
+		setLimit(unix.RLIMIT_DATA, l.data+uint64(memory), l.data+MaxMemory),
+		setLimit(unix.RLIMIT_FSIZE, uint64(memory), MaxMemory),
+	)
+}
+
+func (l *processLimits) begin(cpu time.Duration) error {
 	statm, err := os.ReadFile("/proc/self/statm")
 	if err != nil {
 		return err
@@ -37,27 +57,22 @@ func limitProcess(memory int64, cpu time.Duration) error {
 	if _, err := fmt.Sscan(string(statm), &size, &resident, &shared, &text, &library, &data); err != nil {
 		return fmt.Errorf("read /proc/self/statm: %w", err)
 	}
-	page := uint64(os.Getpagesize())
+	l.size = size * uint64(os.Getpagesize())
+	l.data = data * uint64(os.Getpagesize())
 	// Both are only preferences. If the machine runs out of memory, the kernel should kill this process and not the node.
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0)
 	_ = unix.Setpriority(unix.PRIO_PGRP, 0, niceness) // PRIO_PROCESS would change only one thread
-	return errors.Join(
-		lowerLimit(unix.RLIMIT_AS, size*page+uint64(memory)),
-		lowerLimit(unix.RLIMIT_DATA, data*page+uint64(memory)),
-		lowerLimit(unix.RLIMIT_FSIZE, uint64(memory)),
-		lowerLimit(unix.RLIMIT_CPU, uint64(cpu/time.Second)+2),
-		lowerLimit(unix.RLIMIT_CORE, 0),
-	)
+	seconds := uint64(cpu/time.Second) + 2
+	return errors.Join(setLimit(unix.RLIMIT_CPU, seconds, seconds), setLimit(unix.RLIMIT_CORE, 0, 0))
 }
 
-// lowerLimit sets a resource limit, unless it is lower already.
-func lowerLimit(resource int, value uint64) error {
+// setLimit sets the soft and the hard limit of a resource, but neither above the present hard limit.
+func setLimit(resource int, soft, hard uint64) error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(resource, &limit); err != nil {
 		return err
 	}
-	value = min(value, limit.Cur)
-	return unix.Setrlimit(resource, &unix.Rlimit{Cur: value, Max: value})
+	return unix.Setrlimit(resource, &unix.Rlimit{Cur: min(soft, limit.Max), Max: min(hard, limit.Max)})
 }
 
 // residentMemory returns the resident memory of a process and its descendants, without the pages of files, which the

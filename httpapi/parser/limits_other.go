@@ -12,6 +12,8 @@ import (
 
 func killAsGroup(*exec.Cmd) {}
 
-func limitProcess(int64, time.Duration) error { return errors.ErrUnsupported }
+type processLimits struct{}
+
+func (*processLimits) set(int64, time.Duration) error { return errors.ErrUnsupported }
 
 func residentMemory(int) int64 { return 0 }

@@ -3,17 +3,18 @@
 //
 // The importer and its libraries parse what clients upload. In the node's own process, a decompression bomb, a stack
 // overflow or an endless loop in one of them would take the node down, because Go can't stop a goroutine or limit its
-// memory. So each job gets a new process of the node's own program, which calls Main. The parent sends a job, the child
-// sends the documents, and the parent kills the child when it has them, or when the time is up. The limits protect the
-// node's availability; they are no sandbox for malicious code.
+// memory. So jobs run in other processes of the node's own program, which call Main. The parent sends a job, the child
+// sends the documents, and the parent kills the child when the time is up. The limits protect the node's availability;
+// they are no sandbox for malicious code.
 //
-// pool.go is the parent's side, and memory.go its watch on the children's memory. child.go is the child's side, with
-// the messages between the two, and limits_linux.go sets the child's resource limits. advice.go rewrites the importer's
-// messages for clients of the API.
+// pool.go is the parent's side, idle.go keeps children for their owner's next job, and memory.go watches their memory.
+// child.go is the child's side, with the messages between the two, and limits_linux.go sets the child's resource
+// limits. advice.go rewrites the importer's messages for clients of the API.
 package parser
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/gob"
 	"errors"
@@ -58,6 +59,8 @@ type Options struct {
 	// FreeMemory, if not nil, is called when a job has run out of memory. If Memory is higher afterwards, the job runs
 	// once more.
 	FreeMemory func()
+	// Charge, if not nil, is told of each change in the memory of the idle children, which Memory must leave out.
+	Charge func(bytes int64)
 	// Timeout bounds one job; 0 means DefaultTimeout.
 	Timeout time.Duration
 }
@@ -67,19 +70,28 @@ type Pool struct {
 	options Options
 	workers *fair.Semaphore
 	usage   usage
+	idle    idleChildren
 }
 
-// NewPool returns a Pool. It starts no process.
+// NewPool returns a Pool. It starts no process. The caller must call Close.
 func NewPool(o Options) *Pool {
 	if o.Memory == nil {
 		o.Memory = func() int64 { return MaxMemory }
 	}
-	if o.Timeout == 0 {
-		o.Timeout = DefaultTimeout
+	if o.Charge == nil {
+		o.Charge = func(int64) {}
 	}
+	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Workers = max(o.Workers, 1)
-	return &Pool{options: o, workers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.Workers), Reserve: 1})}
+	return &Pool{
+		options: o,
+		workers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.Workers), Reserve: 1}),
+		idle:    idleChildren{limit: o.Workers + 1, wait: idleTime, charge: o.Charge},
+	}
 }
+
+// Close ends the idle children.
+func (p *Pool) Close() { p.idle.endAll() }
 
 // ErrNoMemory means that the node can't spare the memory for a job now. A *MemoryError says how much it could.
 var ErrNoMemory = errors.New("parser: the node has too little free memory")
@@ -109,82 +121,109 @@ type Item struct {
 func (p *Pool) File(
 	ctx context.Context, name string, data []byte, o importer.Options, maxResult int, each func(Item) error,
 ) (notes []string, err error) {
-	last, err := p.run(ctx, job{Name: name, Options: o, MaxResult: maxResult}, data, each)
+	last, err := p.run(ctx, "", job{Name: name, Options: o, MaxResult: maxResult}, data, each)
 	return last.Notes, err
 }
 
-// Split is importer.SplitText. Its errors are those of File.
-func (p *Pool) Split(ctx context.Context, text string, o importer.SplitOptions) ([]string, error) {
+// Split is importer.SplitText for the text of an owner, who may be zero. Its errors are those of File.
+func (p *Pool) Split(ctx context.Context, of fair.Owner, text string, o importer.SplitOptions) ([]string, error) {
 	if len(text) <= shortText {
 		return importer.SplitText(text, o), nil
 	}
-	last, err := p.run(ctx, job{Split: &o}, []byte(text), nil)
+	last, err := p.run(ctx, of, job{Split: &o}, []byte(text), nil)
 	return last.Snippets, err
 }
 
-// run waits for a free worker, runs one job, and returns the child's last message.
-func (p *Pool) run(ctx context.Context, j job, data []byte, each func(Item) error) (message, error) {
-	owner := fair.OwnerOf(ctx)
-	if err := p.workers.Acquire(ctx, owner, 1); err != nil {
+// run waits for a free worker, runs one job, and returns the child's last message. of is the owner of the data, if ctx
+// may not name that owner.
+func (p *Pool) run(ctx context.Context, of fair.Owner, j job, data []byte, each func(Item) error) (message, error) {
+	queue := fair.OwnerOf(ctx)
+	if err := p.workers.Acquire(ctx, queue, 1); err != nil {
 		return message{}, err
 	}
-	defer p.workers.Release(owner, 1)
+	defer p.workers.Release(queue, 1)
+	owner := cmp.Or(of, queue)
+	idle := p.idle.take(owner)
 	memory := min(p.options.Memory(), MaxMemory)
 	delivered := 0
-	last, err := p.runChild(ctx, j, data, memory, func(item Item) error {
-		delivered++
-		return each(item)
-	})
-	needsMore := errors.Is(err, ErrNoMemory) || errors.As(err, new(addressSpaceError))
-	if !needsMore || p.options.FreeMemory == nil || memory == MaxMemory {
+	attempt := func(c *child) (message, error) {
+		// Each attempt yields the same items in the same order, so skip those that an earlier one has delivered.
+		seen := 0
+		return p.runChild(ctx, c, owner, j, data, memory, func(item Item) error {
+			seen++
+			if seen <= delivered {
+				return nil
+			}
+			delivered++
+			return each(item)
+		})
+	}
+	last, err := attempt(idle)
+	input, isInput := errors.AsType[*InputError](err)
+	crashed := isInput && input.Crash != ""
+	if idle != nil && (crashed || needsMemory(err)) {
+		// The input may not be to blame: earlier jobs leave garbage, and the kernel may kill a child while it is idle.
+		last, err = attempt(nil)
+	}
+	if !needsMemory(err) || p.options.FreeMemory == nil || memory == MaxMemory {
 		return last, err
 	}
+	p.idle.endAll()
 	p.options.FreeMemory()
 	more := min(p.options.Memory(), MaxMemory)
 	if more <= memory {
 		return last, err
 	}
-	// The second child yields the same items in the same order, so skip the items that the first child has delivered.
-	return p.runChild(ctx, j, data, more, func(item Item) error {
-		if delivered > 0 {
-			delivered--
-			return nil
-		}
-		return each(item)
-	})
+	memory = more
+	return attempt(nil)
 }
 
-// runChild runs a job in a new child. memory is the result of Options.Memory.
-func (p *Pool) runChild(ctx context.Context, j job, data []byte, memory int64, each func(Item) error) (message, error) {
+func needsMemory(err error) bool {
+	return errors.Is(err, ErrNoMemory) || errors.As(err, new(addressSpaceError))
+}
+
+// runChild runs a job in c or, if that is nil, in a new child. Afterwards the child is idle or has ended. memory is the
+// result of Options.Memory.
+func (p *Pool) runChild(
+	ctx context.Context, c *child, owner fair.Owner, j job, data []byte, memory int64, each func(Item) error,
+) (_ message, err error) {
 	total := memory * int64(p.options.Workers)
 	if total < baseMemory+int64(len(data)) { // the child could not even read its input
+		c.end()
 		return message{}, &MemoryError{Free: total}
+	}
+	if c == nil {
+		if c, err = start(p.options.Command, owner); err != nil {
+			return message{}, fmt.Errorf("parser: start a child process: %w", err)
+		}
 	}
 	j.Size = len(data)
 	j.Timeout = p.options.Timeout
 	j.Memory = max(memory, MinMemory)
 	j.Heap = memory / 2
 	// A killed child can't remove its temporary files. Few formats need any, so a job also runs without the directory.
-	temp := os.TempDir()
+	j.Temp = os.TempDir()
 	if dir, err := os.MkdirTemp("", "snipdb-parser-"); err == nil {
-		temp = dir
+		j.Temp = dir
 		defer os.RemoveAll(dir)
 	}
 	watched, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	limited, cancel := context.WithTimeout(watched, j.Timeout)
 	defer cancel()
-	c, err := start(limited, p.options.Command, temp)
-	if err != nil {
-		return message{}, fmt.Errorf("parser: start a child process: %w", err)
-	}
+	spare := context.AfterFunc(limited, c.kill)
 	var watching sync.WaitGroup
 	watching.Go(func() { p.usage.watch(limited, c, total, stop) })
 	last, err := c.exchange(j, data, each)
 	stopped := context.Cause(limited) // before cancel, which would set a cause of its own
+	alive := spare() && err == nil
 	cancel()
 	watching.Wait()
-	_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
+	if alive && time.Since(c.started) < j.Timeout { // an older child might run out of CPU time during its next job
+		p.idle.keep(c, memory)
+	} else {
+		c.end()
+	}
 	switch {
 	case err == nil && last.Problem != "":
 		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
@@ -201,33 +240,51 @@ func (p *Pool) runChild(ctx context.Context, j job, data []byte, memory int64, e
 	return message{}, c.crash(j)
 }
 
-// child is a running child process.
+// child is a running child process. All its jobs are of one owner, so that no parser can leak another's data.
 type child struct {
-	cmd    *exec.Cmd
-	stdin  io.Writer
-	stdout io.Reader
-	stderr prefixBuffer
+	owner   fair.Owner
+	started time.Time
+	cmd     *exec.Cmd
+	// kill kills the child with its own children.
+	kill context.CancelFunc
+
+	stdin    io.Writer
+	jobs     *gob.Encoder
+	stdout   io.LimitedReader
+	messages *gob.Decoder
+	stderr   prefixBuffer
 }
 
-// start starts a child, which is killed with its own children when ctx ends.
-func start(ctx context.Context, command []string, temp string) (c *child, err error) {
+// start starts a child. The caller must call end.
+func start(command []string, owner fair.Owner) (c *child, err error) {
 	if len(command) == 0 {
 		return nil, errors.New("there is no command")
 	}
-	c = &child{cmd: exec.CommandContext(ctx, command[0], command[1:]...)}
+	ctx, kill := context.WithCancel(context.Background())
+	c = &child{owner: owner, started: time.Now(), cmd: exec.CommandContext(ctx, command[0], command[1:]...), kill: kill}
 	// The node's environment may have secrets. One thread for Go code leaves the other cores to the node, and one malloc
 	// arena keeps glibc from reserving 64 MiB of the child's address space for each thread.
-	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + temp, "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1"}
+	c.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "GOMAXPROCS=1", "MALLOC_ARENA_MAX=1"}
 	c.cmd.Stderr = &c.stderr
 	c.cmd.WaitDelay = time.Second // Wait must not hang on a pipe that a descendant keeps open
 	killAsGroup(c.cmd)
 	if c.stdin, err = c.cmd.StdinPipe(); err != nil {
 		return nil, err
 	}
-	if c.stdout, err = c.cmd.StdoutPipe(); err != nil {
+	if c.stdout.R, err = c.cmd.StdoutPipe(); err != nil {
 		return nil, err
 	}
+	c.jobs = gob.NewEncoder(c.stdin)
+	c.messages = gob.NewDecoder(bufio.NewReader(&c.stdout))
 	return c, c.cmd.Start()
+}
+
+// end kills a child, which may be nil, and waits for it.
+func (c *child) end() {
+	if c != nil {
+		c.kill()
+		_ = c.cmd.Wait() // the child was killed, unless it has ended by itself
+	}
 }
 
 // errChildLost means that a child ended before its last message.
@@ -236,18 +293,16 @@ var errChildLost = errors.New("parser: the child process ended early")
 // exchange sends the job and receives messages up to the last one. The child reads all of its input before it writes,
 // so the two can't block each other.
 func (c *child) exchange(j job, data []byte, each func(Item) error) (message, error) {
-	if gob.NewEncoder(c.stdin).Encode(j) != nil {
+	if c.jobs.Encode(j) != nil {
 		return message{}, errChildLost
 	}
 	if _, err := c.stdin.Write(data); err != nil {
 		return message{}, errChildLost
 	}
-	limit := &io.LimitedReader{R: c.stdout}
-	decoder := gob.NewDecoder(bufio.NewReader(limit))
 	for {
 		var m message
-		limit.N = maxMessage
-		if decoder.Decode(&m) != nil {
+		c.stdout.N = maxMessage
+		if c.messages.Decode(&m) != nil {
 			return message{}, errChildLost
 		}
 		if m.Item == nil {
@@ -271,7 +326,7 @@ type addressSpaceError struct{ error }
 
 func (e addressSpaceError) Unwrap() error { return e.error }
 
-// crash returns the error for a child that has ended early. Wait must have returned.
+// crash returns the error for a child that has ended early, after end has returned.
 func (c *child) crash(j job) error {
 	stderr := string(c.stderr)
 	for _, words := range outOfMemory {

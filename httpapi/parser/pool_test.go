@@ -65,6 +65,18 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 		}
 	case "environment":
 		return message{Notes: os.Environ()}, nil
+	case "pid":
+		return message{Notes: []string{strconv.Itoa(os.Getpid())}}, nil
+	case "reserve 300 MiB":
+		memory, err := syscall.Mmap(-1, 0, 300<<20, syscall.PROT_NONE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+		if err != nil {
+			return message{}, err
+		}
+		return message{}, syscall.Munmap(memory)
+	case "keep 100 MiB":
+		memory, err := syscall.Mmap(-1, 0, 100<<20, syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+		clear(memory)
+		return message{}, err
 	case "temporary file":
 		_, err := os.CreateTemp("", "left")
 		return message{}, err
@@ -76,9 +88,11 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 	return parse(j, data, send)
 }
 
-func testPool(o Options) *Pool {
+func testPool(t *testing.T, o Options) *Pool {
 	o.Command = []string{os.Args[0], "child"}
-	return NewPool(o)
+	pool := NewPool(o)
+	t.Cleanup(pool.Close)
+	return pool
 }
 
 func discard(Item) error { return nil }
@@ -86,7 +100,7 @@ func discard(Item) error { return nil }
 func TestFile(t *testing.T) {
 	var got []string
 	const lines = "{\"id\":\"a\",\"text\":\"one\"}\n{\"id\":\n{\"id\":\"c\",\"text\":\"three\"}\n"
-	_, err := testPool(Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"}, 1<<20,
+	_, err := testPool(t, Options{}).File(t.Context(), "x.ndjson", []byte(lines), importer.Options{Prefix: "p/"}, 1<<20,
 		func(item Item) error {
 			var texts []string
 			for _, s := range item.Document.First.Snippets {
@@ -103,11 +117,11 @@ func TestFile(t *testing.T) {
 func TestLongTextsAreSplitInAChild(t *testing.T) {
 	text := "# Title\n\n" + strings.Repeat("A sentence of some words. ", shortText/10)
 	o := importer.SplitOptions{Window: 128}
-	got, err := testPool(Options{}).Split(t.Context(), text, o)
+	got, err := testPool(t, Options{}).Split(t.Context(), "", text, o)
 	if err != nil || !slices.Equal(got, importer.SplitText(text, o)) {
 		t.Errorf("%d snippets, %v", len(got), err)
 	}
-	if _, err := NewPool(Options{}).Split(t.Context(), text, o); err == nil {
+	if _, err := NewPool(Options{}).Split(t.Context(), "", text, o); err == nil {
 		t.Error("a pool without a command has split a long text")
 	}
 }
@@ -116,7 +130,7 @@ func TestLongTextsAreSplitInAChild(t *testing.T) {
 //
 //test:long
 func TestFaultsStayInTheChild(t *testing.T) {
-	pool := testPool(Options{Memory: func() int64 { return 512 << 20 }})
+	pool := testPool(t, Options{Memory: func() int64 { return 512 << 20 }})
 	for name, want := range map[string]string{
 		"one large allocation": "more than 512 MiB",
 		"many allocations":     "more than 512 MiB",
@@ -141,14 +155,14 @@ func TestFaultsStayInTheChild(t *testing.T) {
 }
 
 func TestTimeout(t *testing.T) {
-	_, err := testPool(Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, importer.Options{}, 1<<20, discard)
+	_, err := testPool(t, Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, importer.Options{}, 1<<20, discard)
 	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit || !strings.Contains(input.Reason, "200ms") {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestJobsWaitForAWorkerButNotForAnotherOwner(t *testing.T) {
-	pool := testPool(Options{Workers: 1})
+	pool := testPool(t, Options{Workers: 1})
 	done := errors.New("done")
 	_, err := pool.File(t.Context(), "endless", nil, importer.Options{}, 1<<20, func(Item) error {
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
@@ -169,7 +183,7 @@ func TestJobsWaitForAWorkerButNotForAnotherOwner(t *testing.T) {
 }
 
 func TestAJobNeedsMemoryByItsSize(t *testing.T) {
-	pool := testPool(Options{Memory: func() int64 { return 80 << 20 }}) // with room for the race detector
+	pool := testPool(t, Options{Memory: func() int64 { return 80 << 20 }}) // with room for the race detector
 	parse := func(name string, data []byte) error {
 		_, err := pool.File(t.Context(), name, data, importer.Options{}, 1<<20, discard)
 		return err
@@ -177,7 +191,7 @@ func TestAJobNeedsMemoryByItsSize(t *testing.T) {
 	if err := parse("a.md", []byte("# Hi\n\nthere.")); err != nil {
 		t.Errorf("a small file: %v", err)
 	}
-	if _, err := pool.Split(t.Context(), strings.Repeat("Some words. ", shortText), importer.SplitOptions{}); err != nil {
+	if _, err := pool.Split(t.Context(), "", strings.Repeat("Some words. ", shortText), importer.SplitOptions{}); err != nil {
 		t.Errorf("a long text: %v", err)
 	}
 	for name, data := range map[string][]byte{"large.txt": make([]byte, 75<<20), "100 MiB": []byte("x")} {
@@ -190,7 +204,7 @@ func TestAJobNeedsMemoryByItsSize(t *testing.T) {
 func TestAJobRunsAgainWithTheMemoryOfTheCaches(t *testing.T) {
 	for _, fault := range []string{"100 MiB", "one large allocation"} {
 		free := int64(80 << 20)
-		pool := testPool(Options{Memory: func() int64 { return free }, FreeMemory: func() { free = 400 << 20 }})
+		pool := testPool(t, Options{Memory: func() int64 { return free }, FreeMemory: func() { free = 400 << 20 }})
 		var got []string
 		_, err := pool.File(t.Context(), "short of memory halfway", []byte(fault), importer.Options{}, 1<<20,
 			func(item Item) error {
@@ -219,7 +233,7 @@ func TestOnlyAChildAboveItsShareIsStopped(t *testing.T) {
 
 func TestChildrenGetNoSecrets(t *testing.T) {
 	t.Setenv("API_KEY", "secret")
-	environment, err := testPool(Options{}).File(t.Context(), "environment", nil, importer.Options{}, 1<<20, discard)
+	environment, err := testPool(t, Options{}).File(t.Context(), "environment", nil, importer.Options{}, 1<<20, discard)
 	if err != nil || len(environment) == 0 || slices.Contains(environment, "API_KEY=secret") {
 		t.Errorf("got %q, %v", environment, err)
 	}
@@ -228,14 +242,14 @@ func TestChildrenGetNoSecrets(t *testing.T) {
 func TestTemporaryFilesAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
-	_, err := testPool(Options{}).File(t.Context(), "temporary file", nil, importer.Options{}, 1<<20, discard)
+	_, err := testPool(t, Options{}).File(t.Context(), "temporary file", nil, importer.Options{}, 1<<20, discard)
 	if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("%v; left: %v", err, left)
 	}
 }
 
 func TestProgramsOfAChildEndWithIt(t *testing.T) {
-	notes, err := testPool(Options{}).File(t.Context(), "grandchild", nil, importer.Options{}, 1<<20, discard)
+	notes, err := testPool(t, Options{}).File(t.Context(), "grandchild", nil, importer.Options{}, 1<<20, discard)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,5 +22,6 @@ func newParser(command []string, limit uint64, governor *memory.Governor) *parse
 		Workers:    workers,
 		Memory:     func() int64 { return governor.Free(parser.MinMemory) / int64(workers) },
 		FreeMemory: governor.DropCaches,
+		Charge:     governor.Charge,
 	})
 }
