@@ -7,12 +7,13 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// No stored index is sorted by a metadata field, so each page is a top-N heapsort of the matching documents that follow
-// the cursor. A document's sort key is called its place. The field's values come from the filter index if there is one,
-// and otherwise from the documents.
+// No stored index is sorted by a metadata field, so each page is a top-N heapsort of candidates that follow the cursor.
+// A document's sort key is called its place. The filter index narrows the candidates down to about a page. Without it,
+// they are all matching documents.
 
 // newFieldListing is newListing for an order by a field.
 func newFieldListing(coll uint32, q snippet.ListQuery, order *snippet.FieldOrder) (*listing, error) {
@@ -28,8 +29,7 @@ func newFieldListing(coll uint32, q snippet.ListQuery, order *snippet.FieldOrder
 	return l, nil
 }
 
-// pageByField reads a page that is ordered by a metadata field. It must examine every matching document, because any of
-// them may sort first.
+// pageByField reads a page that is ordered by a metadata field.
 func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPage, err error) {
 	first := &firstPlaces{limit: l.q.Limit + 1} // one more shows whether there is another page
 	if l.q.Cursor != "" {
@@ -54,7 +54,7 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 		if err != nil {
 			return nil, err
 		}
-		if err := l.meter.Charge(ctx, d.MemoryBytes()); err != nil {
+		if err := l.meter.Charge(ctx, d.MemoryBytes()+len(p.id)+len(p.place)); err != nil {
 			return nil, err
 		}
 		page.Documents = append(page.Documents, *d)
@@ -63,7 +63,7 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 	return page, nil
 }
 
-// offerPlaces passes the place of every matching document to first.offer.
+// offerPlaces passes the place of every matching document that may be on the page to first.offer.
 func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces) error {
 	if err := l.turn.acquire(ctx); err != nil {
 		return err
@@ -75,17 +75,20 @@ func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces
 	if matches == nil {
 		return l.offerScanned(ctx, s, first)
 	}
-	return matches.EachPlace(ctx, l.byField, func(id, place []byte) error {
-		if place != nil {
-			first.offer(id, place)
-			return nil
+	defer matches.Close()
+	read := func(id string) (*snippet.Document, bool, error) {
+		if err := l.turn.charge(ctx, 1); err != nil {
+			return nil, false, err
 		}
-		d, err := s.listedDocument(l.coll, string(id))
+		d, err := s.listedDocument(l.coll, id)
 		if err != nil {
-			return err
+			return nil, false, err
 		}
-		return l.offerDocument(ctx, d, first)
-	})
+		ok, err := l.selector.Matches(ctx, d)
+		return d, ok, err
+	}
+	page := docindex.FieldPage{Order: l.q.Order, After: first.after, Limit: first.limit, Read: read}
+	return matches.EachPlace(ctx, page, first.offer)
 }
 
 // offerScanned does the work of offerPlaces when there is no filter index. If a stored index narrows the query down to
@@ -106,21 +109,15 @@ func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlace
 		if err != nil {
 			return err
 		}
-		if err := l.offerDocument(ctx, d, first); err != nil {
+		if err := l.turn.charge(ctx, 1); err != nil {
 			return err
 		}
-	}
-	return err
-}
-
-// offerDocument passes d's place to first.offer if d matches the query.
-func (l *listing) offerDocument(ctx context.Context, d *snippet.Document, first *firstPlaces) error {
-	if err := l.turn.charge(ctx, 1); err != nil {
-		return err
-	}
-	ok, err := l.selector.Matches(ctx, d)
-	if ok {
-		first.offer([]byte(d.ID), l.byField.AppendPlace(nil, d))
+		switch ok, err := l.selector.Matches(ctx, d); {
+		case err != nil:
+			return err
+		case ok:
+			first.offer([]byte(d.ID), l.byField.AppendPlace(nil, d))
+		}
 	}
 	return err
 }

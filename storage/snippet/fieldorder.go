@@ -74,15 +74,15 @@ func (o *FieldOrder) AppendPlace(dst []byte, d *Document) []byte {
 // HasValue reports whether a document has a value to be sorted by.
 func (o *FieldOrder) HasValue(d *Document) bool { return o.AppendPlace(nil, d)[0] != classNoValue }
 
-// AppendTermPlace is like AppendPlace, but works from the document's key and the filter index's terms for the field. ok
-// is false if the terms don't determine the value. The caller must then read the document.
-func (o *FieldOrder) AppendTermPlace(dst, key []byte, terms []Term) (place []byte, ok bool) {
+// AppendTermPlace is like AppendPlace, but works from the document's key and the first of its terms for the field,
+// which may be nil. ok is false if the term lacks the value. The caller must then read the document.
+func (o *FieldOrder) AppendTermPlace(dst, key []byte, first Term) (place []byte, ok bool) {
 	var v operand
 	switch {
-	case len(terms) == 0:
-	case len(terms) == 1 && !terms[0].opaque():
-		v = terms[0].value()
-	default:
+	case first == nil:
+	case !first.opaque():
+		v = first.value()
+	case first[1] == '"': // a long text, whereas a list or an object counts as no value
 		return dst, false
 	}
 	return append(o.appendValue(dst, v), key...), true

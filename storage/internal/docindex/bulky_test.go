@@ -110,12 +110,10 @@ func TestAFieldThatOnlyABulkyValueHasIsReadFromItsDocument(t *testing.T) {
 		})
 		m, err := db.loaded(1).Select(t.Context(), &snippet.Selector{})
 		must(t, err)
-		must(t, m.EachPlace(t.Context(), snippet.ByField(field, false).FieldOrder(), func(id, place []byte) error {
-			if (place == nil) != (string(id) == "large") {
-				t.Errorf("by %s: the place of %q is %x", field, id, place)
-			}
-			return nil
-		}))
+		work := compareFieldPages(t, db.loaded(1), db.state, &snippet.Selector{}, snippet.ByField(field, false), 10)
+		if work.reads != 1 {
+			t.Errorf("by %s: %d documents are read, want only the large one", field, work.reads)
+		}
 		count, unknown, err := m.Count(t.Context(), field, nil, math.MaxInt)
 		must(t, err)
 		if count.Documents != 1 || len(count.Groups()) != 0 || !slices.Equal(unknown, []string{"large"}) {

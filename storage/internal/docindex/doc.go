@@ -26,6 +26,8 @@
 //	bitmap.go    bitmaps of rows and of snippets
 //	frequent.go  the bitmaps that frequent values keep
 //	matches.go   what a query gets: snippet numbers, a page of ids, or counts
+//	places.go    a page in the order of a field
+//	sorted.go    the rows that are kept in such orders
 //
 // # A new filter operator
 //

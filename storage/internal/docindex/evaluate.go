@@ -27,7 +27,7 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		// The cheap conditions go first. They often leave so few rows that the others need not scan their terms.
 		slices.SortStableFunc(conjuncts, func(a, b *predicate) int { return cmp.Compare(a.scanned, b.scanned) })
 	}
-	m := &Matches{s: s, evaluated: and(conjuncts)}
+	m := &Matches{s: s, selector: selector, evaluated: and(conjuncts)}
 	// Start with all visible rows, or with those of the named ids and owners.
 	if len(selector.IDs)+len(selector.Owners) == 0 {
 		m.set = s.visible()
@@ -35,14 +35,11 @@ func (s *Snapshot) Select(ctx context.Context, selector *snippet.Selector) (*Mat
 		m.rows = s.scope(selector)
 		if len(conjuncts) > 0 && !s.cheaperByRow(conjuncts[0], len(m.rows)) {
 			// These are too many to test one by one, and term-at-a-time evaluation needs a bitmap.
-			m.set = s.newSet()
-			for _, row := range m.rows {
-				m.set.add(row)
-			}
-			m.rows = nil
+			m.asSet()
 		}
 	}
 	m.documents = m.set.len() + len(m.rows)
+	m.inScope = m.documents
 
 	// Evaluate conditions term at a time while many rows are left.
 	var sure bitmap // the rows for which these conditions certainly hold; nil: all rows of the set

@@ -16,6 +16,8 @@ type index struct {
 	// since is the position of the view from which the index was loaded. It can't serve older views.
 	since uint64
 	seed  maphash.Seed
+	// retired is set once the index is evicted or replaced. Indexes.mu guards it.
+	retired bool
 
 	// mu guards everything below. Queries hold it only to copy slice headers and to look up terms, never while they
 	// evaluate a condition, so that no query delays a commit for long.

@@ -46,7 +46,8 @@ type Indexes struct {
 	// lock, and before index.mu.
 	mu          sync.Mutex
 	collections map[uint32]*collection
-	used        int64 // the memory of all indexes and loads
+	orderings   map[orderingKey]*ordering
+	used        int64 // the memory of all indexes, loads, orderings and sorts
 	misses      uint64
 }
 
@@ -71,6 +72,7 @@ func New(db Database, o Options) *Indexes {
 		o.Now = time.Now
 	}
 	w := &Indexes{db: db, o: o, turn: make(chan struct{}, 1), collections: map[uint32]*collection{}}
+	w.orderings = map[orderingKey]*ordering{}
 	w.ctx, w.stop = context.WithCancel(context.Background())
 	return w
 }
@@ -112,7 +114,9 @@ func (w *Indexes) Snapshot(coll uint32, at uint64) *Snapshot {
 	if x == nil {
 		return nil
 	}
-	return x.snapshot(at)
+	s := x.snapshot(at)
+	s.indexes = w
+	return s
 }
 
 // Has reports whether the index of a collection is loaded. Unlike Snapshot, it starts no load.
@@ -210,6 +214,10 @@ func (w *Indexes) measure(c *collection) {
 }
 
 func (w *Indexes) evict(c *collection) {
+	if c.current != nil {
+		c.current.retired = true
+		w.evictOrderings(func(key orderingKey, _ *ordering) bool { return key.x.retired })
+	}
 	w.used -= c.bytes
 	c.current = nil
 	c.bytes = 0
@@ -227,10 +235,13 @@ func (w *Indexes) forget(coll uint32) {
 	}
 }
 
-// makeRoom evicts the least recently queried indexes until the memory is within the limit, and reports whether it is.
-// It spares the indexes that were queried after a time.
+// makeRoom evicts orderings, and then the least recently queried indexes, until the memory is within the limit, and
+// reports whether it is. It spares the indexes that were queried after a time.
 func (w *Indexes) makeRoom(spareAfter time.Time) bool {
 	for w.used > w.o.LimitBytes {
+		if w.evictOldestOrdering() {
+			continue
+		}
 		var oldest *collection
 		for _, c := range w.collections {
 			if c.current == nil || c.queried.After(spareAfter) {

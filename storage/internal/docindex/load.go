@@ -201,6 +201,7 @@ func (w *Indexes) catchUp(l *load, x *index) error {
 			x.replay(backlog, limit)
 			w.used -= l.bytes // measure counts the index from here on
 			l.of.load = nil
+			w.evict(l.of)
 			l.of.current = x
 			w.measure(l.of)
 			w.makeRoom(w.o.Now())

@@ -14,8 +14,11 @@ import (
 // Matches are the documents that a selector chooses, and those about which the index is undecided because the filter
 // looks into a value that the index doesn't contain (snippet.Term). Matches belong to one goroutine.
 type Matches struct {
-	s *Snapshot
-	// set has all of these documents or, if it is nil, rows has them. undecided is a subset of rows. Both are ascending.
+	s        *Snapshot
+	selector *snippet.Selector
+	// inScope is the number of documents with the selector's ids and owners.
+	inScope int
+	// set has all of these documents or, if it is nil, rows has them. undecided is a subset. Both are ascending.
 	set             bitmap
 	rows, undecided []uint32
 	documents       int
@@ -30,6 +33,31 @@ func (m *Matches) list() []uint32 {
 		m.Close()
 	}
 	return m.rows
+}
+
+// asSet turns the list of rows into a set, and returns that.
+func (m *Matches) asSet() bitmap {
+	if m.set == nil {
+		m.set = m.s.newSet()
+		for _, row := range m.rows {
+			m.set.add(row)
+		}
+		m.rows = nil
+	}
+	return m.set
+}
+
+// from returns the rows from first on, in ascending order.
+func (m *Matches) from(first uint32) (rows []uint32) {
+	if m.set == nil {
+		return m.rows[len(below(m.rows, first)):]
+	}
+	for offset := range m.set[first/64:].all {
+		if row := first&^63 + offset; row >= first {
+			rows = append(rows, row)
+		}
+	}
+	return rows
 }
 
 func (m *Matches) deleteFunc(del func(row uint32) bool) {

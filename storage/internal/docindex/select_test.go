@@ -220,14 +220,7 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 		t.Fatalf("%+v by %s: the groups are %v, want %v", selector, field, count.Groups(), wantCount.Groups())
 	}
 
-	byField := snippet.ByField(field, false).FieldOrder()
-	must(t, m.EachPlace(ctx, byField, func(id, place []byte) error {
-		wantPlace := byField.AppendPlace(nil, new(st.documents[string(id)].Document))
-		if place != nil && !slices.Equal(place, wantPlace) {
-			return fmt.Errorf("by %s: the place of %s is %x, want %x", field, id, place, wantPlace)
-		}
-		return nil
-	}))
+	compareFieldPages(t, s, st, selector, snippet.ByField(field, g.IntN(2) == 0), 100)
 
 	order := pick(g, snippet.ByID, snippet.ByIDDesc, snippet.ByCreated, snippet.ByCreatedDesc, snippet.ByUpdated,
 		snippet.ByUpdatedDesc)

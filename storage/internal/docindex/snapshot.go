@@ -11,8 +11,9 @@ import (
 // is evicted. Any number of goroutines may use it.
 type Snapshot struct {
 	columns
-	x  *index
-	at uint64
+	indexes *Indexes
+	x       *index
+	at      uint64
 	// rows is the number of rows that the commits up to at have made. The columns may have more.
 	rows uint32
 }
