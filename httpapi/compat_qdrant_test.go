@@ -93,7 +93,8 @@ func TestQdrantHasNoPageLimits(t *testing.T) {
 		{"/query", `{"query":[1,0],"limit":3,"offset":2000}`, 3, total - 2001, -1},
 		{"/query", `{"query":[0,0],"limit":3}`, 3, 0, 1},
 		// This filter isn't pushed down, and rejects more hits than a search can return.
-		{"/query", `{"query":[1,0],"filter":{"must_not":{"key":"i","range":{"gte":4}}}}`, 4, 3, -1},
+		{"/query", `{"query":[1,0],"filter":{"must_not":{"must":[{"key":"i","range":{"gte":4}},
+			{"key":"i","values_count":{"gt":0}}]}}}`, 4, 3, -1},
 	} {
 		found := ids(c.path, c.body)
 		if len(found) != c.count {

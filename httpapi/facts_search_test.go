@@ -78,9 +78,11 @@ func TestPagesOfASearchStayFull(t *testing.T) {
 			}
 		}
 	}
-	points := n.result(t, "POST", "/collections/c/points/query", `{"query":[1,0],"limit":100}`)
-	if got := strings.Count(points, `"score"`); got != len(want) {
-		t.Errorf("Qdrant's API finds %d points, want %d", got, len(want))
+	for _, query := range []string{`[1,0]`, `[0,0]`, `null`} { // the last two scan the points
+		points := n.result(t, "POST", "/collections/c/points/query", `{"query":`+query+`,"limit":100}`)
+		if got := strings.Count(points, `"score"`); got != len(want) {
+			t.Errorf("Qdrant's query %s finds %d points, want %d", query, got, len(want))
+		}
 	}
 }
 

@@ -37,9 +37,9 @@ func (c *compiler) compileMatch(ctx context.Context, at string, m *match, f *fie
 	}
 	switch {
 	case !absent(m.Value):
-		return oneOf(ctx, at+".value", f, []jsontext.Value{m.Value})
+		return c.oneOf(ctx, at+".value", f, []jsontext.Value{m.Value})
 	case m.Any != nil:
-		return oneOf(ctx, at+".any", f, m.Any)
+		return c.oneOf(ctx, at+".any", f, m.Any)
 	case m.Except != nil:
 		return noneOf(ctx, at+".except", f, m.Except)
 	case m.Text != nil:
@@ -96,20 +96,18 @@ func parseKeywords(
 }
 
 // oneOf is the condition that a value equals one of some keywords.
-func oneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (condition, error) {
+func (c *compiler) oneOf(ctx context.Context, at string, f *field, values []jsontext.Value) (condition, error) {
 	keywords, listed, err := parseKeywords(ctx, at, values)
 	if err != nil {
 		return condition{}, err
 	}
-	// exact is set if snipdb's $in matches exactly the points that this condition matches, rather than a superset.
-	exact := f.target.topLevel() && !slices.ContainsFunc(keywords, hasOtherSpellings)
 	out := condition{
 		holds:    f.anyValue(func(v *value) bool { return listed(v.keyword) }),
 		superset: pushKeywords(f.target.field, keywords),
 		requires: requireAny(len(keywords), func(i int) term { return term{f, keywords[i]} }),
 	}
-	if exact {
-		out.subset = out.superset
+	if !slices.ContainsFunc(keywords, hasOtherSpellings) {
+		out.subset = c.subsetAt(f.target, out.superset)
 	}
 	return out, nil
 }
@@ -142,7 +140,7 @@ type bounds struct {
 	Rest others         `json:",embed"`
 }
 
-func (b *bounds) compile(at string, f *field) (condition, error) {
+func (c *compiler) compileRange(at string, b *bounds, f *field) (condition, error) {
 	if err := b.Rest.refuse(at + "."); err != nil {
 		return condition{}, err
 	}
@@ -154,10 +152,14 @@ func (b *bounds) compile(at string, f *field) (condition, error) {
 		if high != nil {
 			span.high = *high
 		}
-		// Qdrant rounds large integers to float64 and snipdb doesn't, so the range is one step wider at each end.
-		from := math.Nextafter(span.low, -math.MaxFloat64)
-		to := math.Nextafter(span.high, math.MaxFloat64)
-		return span.condition(passes, fmt.Sprintf("[%g,%g]", from, to)), nil
+		outer := b.between(1)
+		out := span.condition(passes, outer)
+		test := out.superset
+		if inner := b.between(-1); inner != outer {
+			test = pushTest(f.target.field, "$between", inner, 1)
+		}
+		out.subset = c.subsetAt(f.target, test)
+		return out, nil
 	}
 	passes, low, high, ok := within(b, parseTime, time.Time.Compare)
 	if !ok {
@@ -183,6 +185,26 @@ func (b *bounds) compile(at string, f *field) (condition, error) {
 		to = high.UTC().AddDate(0, 0, 3).Format(time.DateOnly)
 	}
 	return span.condition(passes, fmt.Sprintf("[%q,%q]", from, to)), nil
+}
+
+// between returns a range of numbers as the operand of $between, which includes both ends. Qdrant rounds large integers
+// to float64 and snipdb doesn't, so a large end moves by one step: outwards if widen is 1, and inwards if it is -1.
+func (b *bounds) between(widen float64) string {
+	// Negating the upper end turns it into a lower one.
+	lowest := func(sign float64, inclusive, exclusive jsontext.Value) float64 {
+		end := -math.MaxFloat64
+		if x, ok := parseNumber(inclusive); ok {
+			end = sign * x
+		}
+		if x, ok := parseNumber(exclusive); ok {
+			end = max(end, math.Nextafter(sign*x, math.Inf(1)))
+		}
+		if math.Abs(end) >= 1<<53 && end != -math.MaxFloat64 {
+			end = math.Nextafter(end, -widen*math.MaxFloat64)
+		}
+		return sign * end
+	}
+	return fmt.Sprintf("[%g,%g]", lowest(1, b.GTE, b.GT), lowest(-1, b.LTE, b.LT))
 }
 
 // compileCount compiles values_count, which holds if one of the field's counts is within the bounds. A missing field

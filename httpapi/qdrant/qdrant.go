@@ -5,6 +5,7 @@
 //   - qdrant.go: the Request, its response, and its retries. body.go: decoding, which refuses unserved features.
 //   - collections.go: the handlers of collections. indexes.go: those of indexes, which are only listed.
 //   - read.go, search.go: the handlers that read points. rank.go finds the nearest ones, and render.go writes them.
+//     indexed.go counts them with the filter index.
 //   - upsert.go, update.go: the handlers that write points. edit.go makes the operations for one point, sweep.go
 //     goes through the selected ones, and apply.go proposes the commands.
 //   - memory.go: what the request is charged for the structures that are built from its body.
@@ -58,7 +59,7 @@ const (
 
 // View is the state at one position.
 type View interface {
-	query.View
+	query.Counter
 	Collections(after string, limit int) ([]snippet.Collection, error)
 	// Total returns a collection with the counts of all shards, or nil if it has just been deleted.
 	Total(c *snippet.Collection) (*snippet.Collection, error)

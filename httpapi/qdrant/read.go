@@ -153,17 +153,8 @@ func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err 
 	if err != nil {
 		return 0, err
 	}
-	if f != nil {
-		for _, err := range rd.selected(ctx, s, pointID{}, snippet.MaxPage) {
-			if err != nil {
-				return 0, err
-			}
-			n++
-		}
-		return n, nil
-	}
 	// Without a filter, the collection's totals have the answer, unless the request sees only one owner's documents.
-	if r.Scope.IsZero() {
+	if s.subset == everything && r.Scope.IsZero() {
 		total, err := rd.view.Total(rd.coll)
 		switch {
 		case err != nil:
@@ -178,11 +169,25 @@ func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err 
 			return int(total.Snippets), nil
 		}
 	}
-	for d, err := range rd.documents(ctx, s, "", snippet.MaxPage) {
+	sure, rest, err := rd.countIndexed(ctx, s, s.subset, "")
+	if err != nil {
+		return 0, err
+	}
+	n = sure.Documents
+	if rest.keepsOnly(rest.subset) { // all points of these documents are selected, so their snippets needn't be read
+		for d, err := range rd.documents(ctx, rest, "", snippet.MaxPage) {
+			if err != nil {
+				return 0, err
+			}
+			n += rd.pointsIn(d)
+		}
+		return n, nil
+	}
+	for _, err := range rd.selected(ctx, rest, pointID{}, snippet.MaxPage) {
 		if err != nil {
 			return 0, err
 		}
-		n += rd.pointsIn(d)
+		n++
 	}
 	return n, nil
 }
@@ -228,9 +233,12 @@ func (r *Request) Facet(ctx context.Context) error {
 
 // countValues returns, for each keyword at a path, the number of selected points that have it.
 func (r *reader) countValues(ctx context.Context, s selection, key path) (map[any]int, error) {
-	counts := map[any]int{}
+	counts, rest, err := r.countIndexedValues(ctx, s, key)
+	if err != nil {
+		return nil, err
+	}
 	var bytes int
-	for p, err := range r.selected(ctx, s, pointID{}, snippet.MaxPage) {
+	for p, err := range r.selected(ctx, rest, pointID{}, snippet.MaxPage) {
 		if err != nil {
 			return nil, err
 		}
