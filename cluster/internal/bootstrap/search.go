@@ -40,7 +40,7 @@ type Node interface {
 	Settled() bool
 	// Identify fetches the identity of the node at a join address. If that node has the same id as this one, the
 	// error is a *contract.MembershipError. The identity's Shard is set if the node belongs to another shard, which
-	// was bootstrapped after this node's shard.
+	// was bootstrapped after this node's shard. The identity is empty for a node that doesn't count.
 	Identify(ctx context.Context, url string) (wire.Identity, error)
 	// Join asks a member to add this node to the cluster, and starts Raft.
 	Join(ctx context.Context, member wire.Identity) error
@@ -236,7 +236,7 @@ func (s *Search) poll(ctx context.Context) (pollResult, error) {
 			return pollResult{}, a.err
 		case a.err != nil:
 			silent = append(silent, a.err.Error())
-		case a.id.NodeID != s.o.Self.ID && !slices.ContainsFunc(nodes, known):
+		case a.id.NodeID != "" && a.id.NodeID != s.o.Self.ID && !slices.ContainsFunc(nodes, known):
 			nodes = append(nodes, a.id)
 		}
 	}

@@ -107,21 +107,20 @@ func NewServer(handler http.Handler, o Options) *Server {
 		},
 	}
 	if o.TLS != nil {
-		s.http.TLSConfig = &tls.Config{
-			MinVersion:         tls.VersionTLS12,
-			GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return clientTLS(o.TLS()), nil },
-		}
+		s.http.TLSConfig = serverTLS(o.TLS)
 	}
 	return s
 }
 
-// clientTLS is the configuration for a client. It may present a certificate, or a
-// token, or neither.
-func clientTLS(config *tls.Config) *tls.Config {
-	config = config.Clone()
-	config.ClientAuth = tls.VerifyClientCertIfGiven
-	config.NextProtos = []string{"h2", "http/1.1"}
-	return config
+// serverTLS follows the changes of a configuration. A client may present a certificate, or a token, or neither.
+func serverTLS(current func() *tls.Config) *tls.Config {
+	forClient := func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		config := current().Clone()
+		config.ClientAuth = tls.VerifyClientCertIfGiven
+		config.NextProtos = []string{"h2", "http/1.1"}
+		return config, nil
+	}
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: forClient}
 }
 
 // Serve answers the listener's connections until Shutdown, then returns nil.

@@ -408,7 +408,8 @@ func (s *server) openCluster(ctx context.Context) error {
 	if s.host, err = cluster.NewHost(s.hostOptions()); err != nil {
 		return errors.Join(s.config.explainListen(err, "--raft-addr"), log.Close())
 	}
-	if err := s.openShards(ctx); err != nil {
+	stopAnswering := s.answerWhileEmpty(log)
+	if err := errors.Join(s.openShards(ctx), stopAnswering()); err != nil {
 		return errors.Join(err, log.Close())
 	}
 	options, err := s.apiOptions()

@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 
 	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/raftlog"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/httpapi"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // openShards opens the router that sends this node's requests to the cluster's shards. A cluster of one shard has it
@@ -43,6 +46,23 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		}),
 	})
 	return err
+}
+
+// answerWhileEmpty answers requests while an empty node of a new shard waits in openShards for the default shard. That
+// shard may be waiting too, to learn who is at its join addresses. The node poses as a learner, because it can't form a
+// cluster yet. A node with data stays silent: it must not let an emptied default shard form a second cluster.
+func (s *server) answerWhileEmpty(log raftlog.Store) (stop func() error) {
+	last, err := log.LastIndex()
+	hasData := err != nil || last > 0 || s.fsm.ClusterID() != ""
+	if hasData || s.config.Shard == shards.Default {
+		return func() error { return nil }
+	}
+	id := wire.Identity{
+		NodeID: s.config.NodeID, RaftAddr: s.host.RaftAddr(), HTTPAddr: s.config.HTTPAdvertise, Shard: s.config.Shard,
+		Version: s.version, Learner: true,
+	}
+	return httpapi.ServeWhileWaiting(s.listener.(*net.TCPListener), s.hostOptions().TLS, id,
+		"this node waits for a node of the default shard at its join addresses; ask another node")
 }
 
 // checkShard returns an error if the data directory belongs to another shard than the one in --shard.
