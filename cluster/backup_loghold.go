@@ -58,14 +58,6 @@ func (g *Group) databaseBytes() (bytes uint64) {
 	return bytes
 }
 
-// logFileBytes returns the size of the log's files, or the size of its entries if the store doesn't report that.
-func (g *Group) logFileBytes() uint64 {
-	if files, ok := g.parts.Log.(interface{ DiskBytes() uint64 }); ok {
-		return files.DiskBytes()
-	}
-	return g.entries.Bytes()
-}
-
 // spareLogBytes implements loghold.Options.SpareBytes.
 func (g *Group) spareLogBytes() int64 {
 	if g.parts.LogDiskFree == nil {

@@ -51,15 +51,10 @@ func (p position) Applied() (index, term uint64) { return p.index, p.term }
 
 // Inspect runs the start-up check on a stopped node without changing anything. dataDir is
 // Options.DataDir. applied and term are the position of its state. The caller closes the log.
+//
+// members are those that the state lists. Earlier releases didn't record the Raft configuration, so a lost snapshot of
+// theirs may only be replaceable if this node is the sole member.
 func Inspect(
-	dataDir string, applied, term uint64, snapshots raft.SnapshotStore, log raftlog.Store,
-) (Inspection, error) {
-	return InspectWithMembers(dataDir, applied, term, nil, snapshots, log)
-}
-
-// InspectWithMembers is like Inspect, but also takes the members that the state lists. Earlier releases didn't record
-// the Raft configuration, so a lost snapshot of theirs may only be replaceable if this node is the sole member.
-func InspectWithMembers(
 	dataDir string, applied, term uint64, members []*command.Member, snapshots raft.SnapshotStore, log raftlog.Store,
 ) (Inspection, error) {
 	id, err := readIdentity(dataDir)

@@ -120,8 +120,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 		cluster = uuid.NewString()
 	}
 	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has applied its entry already
-		source, _ := p.StateMachine.(appliedSnapshotter)
-		err := replaceLostSnapshot(p, source, id, term, o.Logger)
+		err := replaceLostSnapshot(p, id, term, o.Logger)
 		if err != nil && !errors.Is(err, errUnknownVoters) { // the old voters don't matter here
 			return err
 		}

@@ -42,8 +42,6 @@ type snapshots struct {
 	log     *raftlog.Log
 	store   *recordingSnapshots
 	gate    *admission.Gate
-	// source is the state machine, or nil if the state machine can't take a snapshot without Raft.
-	source appliedSnapshotter
 	// delivered is guardedState.delivered, once Raft runs.
 	delivered *atomic.Uint64
 	// before is Parts.BeforeSnapshot.
@@ -64,7 +62,7 @@ type snapshots struct {
 	staleBytes func(snapshotID string) uint64
 	// spareLogBytes is loghold.Options.SpareBytes.
 	spareLogBytes func() int64
-	// logFileBytes is Group.logFileBytes.
+	// logFileBytes is raftlog.Store.DiskBytes.
 	logFileBytes func() uint64
 
 	upkeepInterval time.Duration

@@ -62,7 +62,7 @@ func (s diskState) withSnapshotOfState() diskState {
 
 // replaceLostSnapshot takes a new snapshot if invariant I6 requires one. It runs before checkStartup. term is the
 // current term in the vote store.
-func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term uint64, log *slog.Logger) error {
+func replaceLostSnapshot(p Parts, id *identity, term uint64, log *slog.Logger) error {
 	s, _, err := readDiskState(p, p.Log, term)
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term 
 		return err
 	}
 	log.Warn("start-up: taking a snapshot of the state", "reason", errSnapshotLost, "index", s.Applied)
-	err = snapshotState(source, p.Snapshots, func(uint64) (configurationSpan, error) { return *span, nil })
+	err = snapshotState(p.StateMachine, p.Snapshots, func(uint64) (configurationSpan, error) { return *span, nil })
 	if err != nil {
 		return fmt.Errorf("cluster: start-up: %w, and can't be replaced: %w: correct that and start again; or, %s",
 			errSnapshotLost, err, advice)
@@ -80,21 +80,13 @@ func replaceLostSnapshot(p Parts, source appliedSnapshotter, id *identity, term 
 	return nil
 }
 
-// appliedSnapshotter is a StateMachine that can take a snapshot at any time, and tell the snapshot's index and term.
-type appliedSnapshotter interface {
-	SnapshotApplied() (snapshot raft.FSMSnapshot, index, term uint64, err error)
-}
-
-// snapshotState takes a snapshot without Raft, and leaves the log as it is. It fails if source is nil.
+// snapshotState takes a snapshot without Raft, and leaves the log as it is.
 //
 // Raft itself takes no snapshot until it has committed an entry since its start. That may never happen, because the
 // quorum may depend on a follower that waits for this very snapshot.
 func snapshotState(
-	source appliedSnapshotter, store raft.SnapshotStore, configuration func(index uint64) (configurationSpan, error),
+	source StateMachine, store raft.SnapshotStore, configuration func(index uint64) (configurationSpan, error),
 ) error {
-	if source == nil {
-		return fmt.Errorf("take a snapshot without Raft: %w", errors.ErrUnsupported)
-	}
 	taken, index, term, err := source.SnapshotApplied()
 	if err != nil {
 		return fmt.Errorf("take a snapshot: %w", err)

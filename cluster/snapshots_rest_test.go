@@ -50,7 +50,7 @@ func rest(t *testing.T, r *shrinker) (ready bool) {
 // waitUntilShrunk allows for a rest that has begun before the last writes, after which too little is left to free.
 func (n *testNode) waitUntilShrunk(t *testing.T) {
 	t.Helper()
-	waitFor(t, "small log files", func() bool { return n.logFileBytes() < leastWaste })
+	waitFor(t, "small log files", func() bool { return n.parts.Log.DiskBytes() < leastWaste })
 }
 
 func TestNodesAtRestGiveBackTheirLogs(t *testing.T) {
@@ -212,7 +212,7 @@ func TestANodeAtRestRemovesFilesWithoutEntries(t *testing.T) {
 	must(t, err)
 	r := &shrinker{snapshots: n.snapshots}
 	if !rest(t, r) {
-		t.Fatalf("%d bytes of files stay for %d bytes of entries", n.logFileBytes(), n.entries.Bytes())
+		t.Fatalf("%d bytes of files stay for %d bytes of entries", n.parts.Log.DiskBytes(), n.entries.Bytes())
 	}
 	_, err = r.shrink(t.Context())
 	must(t, err)

@@ -93,7 +93,7 @@ func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
 	delivered := s.delivered.Load() >= applied
 	// The newest snapshot may be ahead of the state, after no-op entries or during an install. A snapshot of the state
 	// would then be older, and couldn't replace it.
-	if delivered || s.source == nil || applied < s.index() {
+	if delivered || applied < s.index() {
 		return s.take(ctx)
 	}
 	return s.takeWithoutRaft()
@@ -101,7 +101,7 @@ func (s *snapshots) renew(ctx context.Context) (index uint64, err error) {
 
 // takeWithoutRaft takes a snapshot of the state, and keeps the log.
 func (s *snapshots) takeWithoutRaft() (index uint64, err error) {
-	err = snapshotState(s.source, s.store, func(index uint64) (configurationSpan, error) {
+	err = snapshotState(s.replica.state, s.store, func(index uint64) (configurationSpan, error) {
 		return configurationAt(index, recordedConfiguration(s.store.dir), s.log)
 	})
 	s.metrics.snapshot(err)

@@ -38,7 +38,7 @@ func (g *Group) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := replaceLostSnapshot(g.parts, g.snapshots.source, g.identity, term, g.log); err != nil {
+	if err := replaceLostSnapshot(g.parts, g.identity, term, g.log); err != nil {
 		return err
 	}
 	if err := checkStartup(g.parts, g.entries, term, g.log); err != nil {

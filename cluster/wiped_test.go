@@ -134,7 +134,7 @@ func TestLostVotesAreRefused(t *testing.T) {
 	}
 	p := c.partsOf(n)
 	applied, term := p.StateMachine.Applied()
-	seen, err := Inspect(n.dir, applied, term, p.Snapshots, p.Log)
+	seen, err := Inspect(n.dir, applied, term, nil, p.Snapshots, p.Log)
 	if err = errors.Join(err, p.Log.Close()); err != nil || !strings.Contains(seen.Violation, "I5") {
 		t.Errorf("inspect: %v, %q", err, seen.Violation)
 	}

@@ -569,7 +569,7 @@ func (m *model) compareColl(x *machine, c snippet.Collection) string {
 			}
 		}
 	}
-	texts, err := v.Unembedded(context.Background(), c.ID, 0, c.NextSnippet)
+	texts, err := v.WithoutVector(context.Background(), &c, 0, c.NextSnippet)
 	if err != nil {
 		return err.Error()
 	}

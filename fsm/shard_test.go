@@ -106,7 +106,7 @@ func (s *shards) moveData(from int) bool {
 	must(s.t, err)
 	defer v.Close()
 	for cursor, first := []byte(nil), true; first || cursor != nil; first = false {
-		var steps []MoveStep
+		var steps []command.MigrationStep
 		steps, cursor, err = v.Moves(s.t.Context(), cursor, 60, func(byte) string { return shardName(to) })
 		must(s.t, err)
 		for _, step := range steps {

@@ -43,7 +43,7 @@ func resolveTxn(id string) *command.Command {
 }
 
 // locked reports what readers are told about a document.
-func (m *machine) locked(id string) *PreparedPart {
+func (m *machine) locked(id string) *command.TxnPart {
 	m.tb.Helper()
 	v, err := m.f.View(context.Background(), 0)
 	must(m.tb, err)

@@ -61,7 +61,7 @@ func (instant) ProposeFor(_ context.Context, _ contract.Write, c *command.Comman
 // the cluster.
 func BenchmarkPutDocument(b *testing.B) {
 	n := startNode(b, nil)
-	n.server.backend = completeBackend(instant{n.backend})
+	n.server.backend = instant{n.backend}
 	n.server.connectOperations()
 	body := []byte(`{"content":["` + strings.Repeat("word ", 200) + `"]}`)
 	b.ReportAllocs()

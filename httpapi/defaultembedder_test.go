@@ -10,12 +10,32 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// oneEmbedder knows the dimension of its vectors, and is asked for nothing else.
+// oneEmbedder knows the dimension of its vectors. It reads any text, always works, and has no former settings.
 type oneEmbedder struct{ Embedders }
 
-func (oneEmbedder) Dimensions(string) int { return 3 }
+func (oneEmbedder) Dimensions(string) int                               { return 3 }
+func (oneEmbedder) FormerDimensions(string) int                         { return 0 }
+func (oneEmbedder) CanRead(string, string) bool                         { return true }
+func (oneEmbedder) Serves(*snippet.Collection) bool                     { return true }
+func (oneEmbedder) OldModelOutage(*snippet.Collection) error            { return nil }
+func (oneEmbedder) Warning(context.Context, *snippet.Collection) string { return "" }
+
+func (oneEmbedder) WithStandIn(_ context.Context, c *snippet.Collection) *snippet.Collection {
+	return c
+}
+
+func (oneEmbedder) KeepsFormerSettings(context.Context, *snippet.Collection) (bool, error) {
+	return false, nil
+}
+
+func (oneEmbedder) Reproduces(
+	context.Context, *snippet.Collection, []snippet.NumberedText, []snippet.Vector,
+) (bool, error) {
+	return true, nil
+}
 
 // A write that asks for a document that exists doesn't create its collection.
 func TestARefusedWriteCreatesNoCollection(t *testing.T) {

@@ -15,6 +15,9 @@ import (
 // fakeReranker gives the text "… rank N" the logit N, and misbehaves if the query says so.
 type fakeReranker struct{}
 
+func (fakeReranker) CanRead(string) bool         { return true }
+func (fakeReranker) Readable(text string) string { return text }
+
 func (fakeReranker) Score(ctx context.Context, query string, texts []string) ([]float32, error) {
 	switch {
 	case strings.Contains(query, "fails"):
@@ -85,6 +88,9 @@ func TestReranking(t *testing.T) {
 
 // recordingReranker passes on the texts that it gets.
 type recordingReranker chan []string
+
+func (recordingReranker) CanRead(string) bool         { return true }
+func (recordingReranker) Readable(text string) string { return text }
 
 func (r recordingReranker) Score(_ context.Context, _ string, texts []string) ([]float32, error) {
 	r <- texts

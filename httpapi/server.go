@@ -34,10 +34,9 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	}
 	bulk := int64(o.BulkConcurrency)
 	s := &Server{service: service{
-		backend:   completeBackend(b),
-		admin:     fullAdmin{a, optional[backupScheduler](a, nodeDefaults{b}), optional[reporter](a, nodeDefaults{b})},
-		embedders: completeEmbedders(o.Embedders),
-		checker:   optional[modelChecker](o.Embedders, nil),
+		backend:   b,
+		admin:     a,
+		embedders: o.Embedders,
 		opts:      o,
 		log:       o.Logger.With("component", "httpapi"),
 		auditLog:  o.Logger.With("component", "audit"),

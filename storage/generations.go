@@ -316,9 +316,11 @@ func (v *View) WithWaitingVector(
 	return nil
 }
 
-// WithoutVector is like Unembedded, but checks for vectors in c.VectorSpace(). To find the texts that the waiting
-// generation lacks, pass the result of Collection.Waiting. Unlike Unembedded, it is also exact while the collection is
-// retiring a generation.
+// WithoutVector returns the texts without a vector in c.VectorSpace() whose numbers are in [from, to). To find those
+// that the waiting generation lacks, pass the result of Collection.Waiting.
+//
+// The state has no list of them, because that would cost a row for every snippet, also in collections whose clients
+// send the vectors. The collection's counters tell whether there are any.
 func (v *View) WithoutVector(
 	ctx context.Context, c *snippet.Collection, from, to uint64,
 ) ([]snippet.NumberedText, error) {

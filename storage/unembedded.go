@@ -6,21 +6,6 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Unembedded returns the texts without a vector whose numbers are in [from, to).
-//
-// The state has no list of them, because that would cost a row for every snippet, also in
-// collections whose clients send the vectors. The collection's counters tell whether there are
-// any. Numbers grow with time, so search the newest first.
-func (v *View) Unembedded(ctx context.Context, coll uint32, from, to uint64) ([]snippet.NumberedText, error) {
-	return read(v, func(s session) ([]snippet.NumberedText, error) {
-		space, err := s.servingSpace(coll)
-		if err != nil {
-			return nil, err
-		}
-		return s.unembedded(ctx, coll, space, false, from, to)
-	})
-}
-
 // unembedded returns the texts that have no vector in a space. A document's EmbeddedCount usually shows that all or
 // none of its snippets have vectors, which saves looking them up. countsLag means that EmbeddedCount is unreliable for
 // this space, so every vector is looked up.

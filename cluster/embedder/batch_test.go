@@ -27,7 +27,7 @@ func TestVectorsAreOfferedToASlowStorageAgainSoon(t *testing.T) {
 	for reason, soon := range map[contract.OverloadReason]bool{contract.StorageStalled: true, contract.DiskLow: false} {
 		synctest.Test(t, func(t *testing.T) {
 			node := &onceRefusingNode{refusal: &contract.OverloadError{Reason: reason, RetryAfter: retryAfter}}
-			leading := &term{Embedders: &Embedders{node: fullNode{Node: node}}, ctx: t.Context()}
+			leading := &term{Embedders: &Embedders{node: node}, ctx: t.Context()}
 			began := time.Now()
 			_, err := leading.propose(&command.Mutation{})
 			if paused := time.Since(began); err != nil || paused < retryPause || (paused < retryAfter) != soon {

@@ -38,17 +38,6 @@ const (
 	shortestProgressPause, longestProgressPause = 50 * time.Millisecond, time.Second
 )
 
-// shardedNode is a Node that can switch a collection to another model. An unsharded cluster counts as a single shard.
-type shardedNode interface {
-	// IsDefaultShard reports whether the node is in the shard that decides about collections.
-	IsDefaultShard() bool
-	// CollectionInShards returns each shard's record of a collection, beginning with the default shard's. The result is
-	// empty if the default shard doesn't have the collection.
-	CollectionInShards(ctx context.Context, name string) ([]*snippet.Collection, error)
-	// ProposeInAllShards applies a change of a collection in all shards or in none.
-	ProposeInAllShards(ctx context.Context, m *command.Mutation) (*command.Result, error)
-}
-
 // withWaiting appends each waiting generation to a list of collections, as if it were a collection of its own. It skips
 // a collection whose retired generation is still being removed, so that no snippet has three vectors (G2).
 func withWaiting(all []snippet.Collection) []snippet.Collection {
@@ -76,7 +65,7 @@ func (t *term) superviseChanges(all []snippet.Collection) {
 		if c.Retiring() {
 			run(generationTask{space: c.Retired.Space, retired: true}, func(context.Context) { t.dropRetired(&c) })
 		}
-		if c.Changing() && t.node.shards != nil {
+		if c.Changing() {
 			s := &switcher{term: t, name: c.Name, waiting: c.Next, least: math.MaxUint64}
 			run(generationTask{space: c.Next.Space}, s.run)
 		}
@@ -213,13 +202,13 @@ func (s *switcher) run(ctx context.Context) {
 func (s *switcher) step(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
-	shards, err := s.node.shards.CollectionInShards(ctx, s.name)
+	shards, err := s.node.CollectionInShards(ctx, s.name)
 	if err != nil || len(shards) == 0 {
 		return err
 	}
 	first := shards[0]
 	switch {
-	case !s.node.shards.IsDefaultShard():
+	case !s.node.IsDefaultShard():
 		return s.follow(ctx, first)
 	case first.Next.Generation != s.waiting.Generation:
 		return nil // the change has just ended
@@ -309,7 +298,7 @@ func (s *switcher) proposeStep(ctx context.Context, first *snippet.Collection, s
 	timeout := max(s.stepTimeout, firstStepTimeout)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	r, err := s.node.shards.ProposeInAllShards(ctx, m)
+	r, err := s.node.ProposeInAllShards(ctx, m)
 	if ctx.Err() != nil {
 		s.stepTimeout = min(2*timeout, proposeTimeout)
 	}

@@ -20,7 +20,7 @@ type twoGenerations struct {
 func (s *twoGenerations) WithoutVector(
 	ctx context.Context, c *snippet.Collection, from, to uint64,
 ) ([]snippet.NumberedText, error) {
-	texts, err := s.Unembedded(ctx, c.ID, from, to)
+	texts, err := s.unembedded.WithoutVector(ctx, c, from, to)
 	return slices.DeleteFunc(texts, func(text snippet.NumberedText) bool {
 		return c.IsWaiting() && slices.Contains(s.hasWaiting, text.Number)
 	}), err

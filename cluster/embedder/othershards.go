@@ -41,7 +41,7 @@ func (t *term) mayEmbed(m *model, c *snippet.Collection, cur *scanCursor) bool {
 	// Even if this model doesn't match, the other shards may report a model for which this node has a stand-in.
 	answerMatters := err == nil || t.needsRemoteRecord(c)
 	// A waiting generation needs no check here, because switchOf compares the shards' models before the switch.
-	others.wanted = t.node.isCluster && answerMatters && !hasOwnRecord && !cur.waiting
+	others.wanted = t.node.HasOtherShards() && answerMatters && !hasOwnRecord && !cur.waiting
 	t.progress[c.VectorSpace()].refusal = err
 	if !others.wanted {
 		return err == nil

@@ -131,7 +131,7 @@ func TestAFloodOfRerankingsLeavesAnotherOwnerItsTurn(t *testing.T) {
 	} {
 		t.Run(server.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r := NewRemoteReranker("http://model/v1/rerank", "", "")
+				r := NewRemoteReranker(RerankerOptions{URL: "http://model/v1/rerank"})
 				r.endpoint.client.Transport = newQueueingServer(t, server.workers, server.each,
 					`{"results":[{"index":0,"relevance_score":8}]}`)
 				flood, other := underFlood(t, 32, func(ctx context.Context, text string) error {

@@ -47,13 +47,8 @@ type RemoteReranker struct {
 	scale scoreScale
 }
 
-// NewRemoteReranker returns the client of the API at a URL. model and key may be empty.
-func NewRemoteReranker(url, model, key string) *RemoteReranker {
-	return NewRemoteRerankerWithOptions(RerankerOptions{URL: url, Model: model, Key: key})
-}
-
-// NewRemoteRerankerWithOptions returns the client of a rerank API.
-func NewRemoteRerankerWithOptions(o RerankerOptions) *RemoteReranker {
+// NewRemoteReranker returns the client of a rerank API.
+func NewRemoteReranker(o RerankerOptions) *RemoteReranker {
 	const idleConnections = 16
 	return &RemoteReranker{
 		endpoint: endpoint{newClient(idleConnections), o.URL, o.Key, o.KeyHeader}, model: o.Model, gate: newGate(2),
@@ -197,3 +192,9 @@ func (p endpoint) parseScores(content []byte, texts int) ([]float32, error) {
 	}
 	return scores, nil
 }
+
+// CanRead is true for any text, because the vocabulary of a model server is unknown.
+func (*RemoteReranker) CanRead(string) bool { return true }
+
+// Readable returns the whole text.
+func (*RemoteReranker) Readable(text string) string { return text }

@@ -51,7 +51,7 @@ func TestRemoteReranker(t *testing.T) {
 				_, _ = io.WriteString(w, c.body)
 			}))
 			defer server.Close()
-			r := NewRemoteReranker(server.URL, "m", "sk-1")
+			r := NewRemoteReranker(RerankerOptions{URL: server.URL, Model: "m", Key: "sk-1"})
 			defer r.Close()
 			logits, err := r.Score(t.Context(), "q", []string{"a", ""})
 			if got := fmt.Sprintf("%.1f %v", logits, err); !strings.Contains(got, c.want) || strings.Contains(got, "sk-1") {
@@ -88,7 +88,7 @@ func rerankServer(t *testing.T, score func(query, text string) (float64, int, st
 		fmt.Fprintf(w, `{"results":[%s]}`, strings.Join(results, ","))
 	}))
 	t.Cleanup(server.Close)
-	r := NewRemoteReranker(server.URL, "", "")
+	r := NewRemoteReranker(RerankerOptions{URL: server.URL})
 	t.Cleanup(r.Close)
 	return r, calls
 }
@@ -195,7 +195,8 @@ func TestTheRerankAPIOfTEI(t *testing.T) {
 		_, _ = io.WriteString(w, `[{"index":1,"score":0.8808},{"index":0,"score":0.5}]`)
 	}))
 	defer server.Close()
-	r := NewRemoteReranker(server.URL, "", "x") // the message has this key in it, and is not shown
+	// The message has this key in it, and is not shown.
+	r := NewRemoteReranker(RerankerOptions{URL: server.URL, Key: "x"})
 	defer r.Close()
 	for range 2 {
 		logits, err := r.Score(t.Context(), "q", []string{"a", "b"})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -27,7 +28,7 @@ type memory struct {
 	mu      sync.Mutex
 	applied uint64
 	colls   []*memoryCollection
-	read    uint64 // how many numbers Unembedded was asked for
+	read    uint64 // how many numbers WithoutVector was asked for
 	// rowsRead counts the collections that were read. ChangedCollections knows nothing up to the index forgotten.
 	rowsRead  int
 	forgotten uint64
@@ -54,6 +55,38 @@ func (n *memory) AppliedPosition() (index, term uint64) {
 func (n *memory) State(context.Context) (State, error) { return n, nil }
 
 func (n *memory) Close() {}
+
+// The node is alone, has no outdated or waiting vectors, and keeps no documents. It is polled.
+
+func (*memory) WaitApplied(context.Context, uint64) error                          { return nil }
+func (*memory) HasOtherShards() bool                                               { return false }
+func (*memory) IsDefaultShard() bool                                               { return true }
+func (*memory) ModelInOtherShards(context.Context, string) (string, error)         { return "", nil }
+func (*memory) CheckOtherShards(context.Context, string, func(string) error) error { return nil }
+
+func (*memory) CollectionInShards(context.Context, string) ([]*snippet.Collection, error) {
+	return nil, nil
+}
+
+func (*memory) ProposeInAllShards(context.Context, *command.Mutation) (*command.Result, error) {
+	return nil, errors.ErrUnsupported
+}
+
+func (*memory) ReadCollection(context.Context, string, bool, func(snippet.Reader, *snippet.Collection) error) error {
+	return nil
+}
+
+func (*memory) WithWaitingVector(
+	context.Context, *snippet.Collection, uint64, uint64, func(snippet.NumberedText, snippet.Vector),
+) error {
+	return nil
+}
+
+func (*memory) FindSnippets(
+	context.Context, uint32, uint64, uint64, func(string, []byte) bool, func(*snippet.Document, *snippet.Snippet),
+) error {
+	return nil
+}
 
 func (n *memory) Collections(string, int) (list []snippet.Collection, err error) {
 	n.mu.Lock()
@@ -112,10 +145,12 @@ func (n *memory) write(coll int) *memoryCollection {
 	return n.colls[coll]
 }
 
-func (n *memory) Unembedded(_ context.Context, coll uint32, from, to uint64) (list []snippet.NumberedText, err error) {
+func (n *memory) WithoutVector(
+	_ context.Context, coll *snippet.Collection, from, to uint64,
+) (list []snippet.NumberedText, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	c := n.colls[coll]
+	c := n.colls[coll.ID]
 	n.read += to - from
 	for number := from; number < to; number++ {
 		if text := c.texts[number]; text != "" && c.vectors[number] == nil {
@@ -492,7 +527,7 @@ func TestNoServerStopsAnEmbedderForOverAMinute(t *testing.T) {
 				n.add(0, "a text")
 				e, _ := embedding(t, n, m, Options{})
 				c := &snippet.Collection{Embedder: "e"}
-				reranker := NewRemoteReranker("http://model/rerank", "", "")
+				reranker := NewRemoteReranker(RerankerOptions{URL: "http://model/rerank"})
 				reranker.endpoint.client.Transport = m
 				_, queryErr := e.Query(t.Context(), c, "a query")
 				_, rerankErr := reranker.Score(t.Context(), "a query", []string{"a text"})

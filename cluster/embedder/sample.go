@@ -23,15 +23,6 @@ const (
 	sampleSnippets = 4
 )
 
-// vectorReader is a Node whose stored vectors can be read.
-type vectorReader interface {
-	// ReadCollection calls read with a collection and its documents, and returns its error. The documents are those of
-	// this node's shard, or with allShards, of the cluster. read isn't called if the collection doesn't exist, or if
-	// allShards is set and there is no other shard.
-	ReadCollection(ctx context.Context, name string, allShards bool,
-		read func(snippet.Reader, *snippet.Collection) error) error
-}
-
 // sampleDigest identifies a sample. It is zero for none.
 type sampleDigest [sha256.Size]byte
 
@@ -47,9 +38,6 @@ var errVectorsReplaced = errors.New("the vectors are being replaced")
 // readSample returns the sample of a collection, or nil if it finds none. It reads other shards only if this one has
 // none.
 func (e *Embedders) readSample(c *snippet.Collection) (sample *embeddedText, err error) {
-	if e.node.vectors == nil {
-		return nil, nil
-	}
 	ctx, cancel := context.WithTimeout(e.ctx, otherShardsTimeout)
 	defer cancel()
 	read := func(view snippet.Reader, now *snippet.Collection) (err error) {
@@ -63,20 +51,18 @@ func (e *Embedders) readSample(c *snippet.Collection) (sample *embeddedText, err
 		}
 		return err
 	}
-	if err := e.node.vectors.ReadCollection(ctx, c.Name, false, read); err != nil || sample != nil {
+	if err := e.node.ReadCollection(ctx, c.Name, false, read); err != nil || sample != nil {
 		return sample, err
 	}
-	if e.node.shards != nil {
-		shards, err := e.node.shards.CollectionInShards(ctx, c.Name)
-		if err != nil {
-			return nil, err
-		}
-		// Shards drop their old vectors at their own pace, and such a vector would prove the wrong model.
-		if slices.ContainsFunc(shards, func(part *snippet.Collection) bool { return part.StaleBelow > 0 }) {
-			return nil, errVectorsReplaced
-		}
+	shards, err := e.node.CollectionInShards(ctx, c.Name)
+	if err != nil {
+		return nil, err
 	}
-	err = e.node.vectors.ReadCollection(ctx, c.Name, true, read)
+	// Shards drop their old vectors at their own pace, and such a vector would prove the wrong model.
+	if slices.ContainsFunc(shards, func(part *snippet.Collection) bool { return part.StaleBelow > 0 }) {
+		return nil, errVectorsReplaced
+	}
+	err = e.node.ReadCollection(ctx, c.Name, true, read)
 	return sample, err
 }
 

@@ -72,15 +72,7 @@ func (cur *scanCursor) read(ctx context.Context, state State, s span) ([]snippet
 	if cur.replaces {
 		return readOutdated(ctx, state, cur.coll.ID, s)
 	}
-	if state, ok := state.(generationsState); ok {
-		return state.WithoutVector(ctx, cur.coll, s.from, s.to)
-	}
-	return state.Unembedded(ctx, cur.coll.ID, s.from, s.to)
-}
-
-// generationsState is implemented by a State that may have two generations of vectors, such as *storage.View.
-type generationsState interface {
-	WithoutVector(ctx context.Context, c *snippet.Collection, from, to uint64) ([]snippet.NumberedText, error)
+	return state.WithoutVector(ctx, cur.coll, s.from, s.to)
 }
 
 // forget makes the backlog drop the cursor's texts.

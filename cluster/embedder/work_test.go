@@ -11,11 +11,13 @@ import (
 
 // unembedded is a state in which no text has a vector. The texts belong to the owners in turn.
 type unembedded struct {
-	State
+	*memory
 	owners []string
 }
 
-func (u unembedded) Unembedded(_ context.Context, _ uint32, from, to uint64) (texts []snippet.NumberedText, err error) {
+func (u unembedded) WithoutVector(
+	_ context.Context, _ *snippet.Collection, from, to uint64,
+) (texts []snippet.NumberedText, err error) {
 	for number := from; number < to; number++ {
 		owner := snippet.Owner{Type: "user", ID: u.owners[number%uint64(len(u.owners))]}
 		texts = append(texts, snippet.NumberedText{Number: number, Owner: owner, Content: "a text"})
@@ -23,10 +25,10 @@ func (u unembedded) Unembedded(_ context.Context, _ uint32, from, to uint64) (te
 	return texts, nil
 }
 
-// termOf returns a term with one model, on a node without optional methods.
+// termOf returns a term with one model.
 func termOf(m *model) *term {
 	models := map[string]*model{"e": m}
-	return newTerm(&Embedders{node: completeNode(nil), met: m.met, models: models, progress: map[uint32]*progress{}})
+	return newTerm(&Embedders{node: &memory{}, met: m.met, models: models, progress: map[uint32]*progress{}})
 }
 
 func collectionOf(texts uint64) []snippet.Collection {

@@ -18,6 +18,8 @@ type Store interface {
 	Sync() error
 	// EntryBytes returns the length of an entry's data and extensions, without I/O.
 	EntryBytes(index uint64) uint64
+	// DiskBytes returns the size of the files.
+	DiskBytes() uint64
 	// Seal and RemoveSealed erase entries, which DeleteRange only forgets. See Files.
 	Seal() (last uint64, err error)
 	RemoveSealed() error

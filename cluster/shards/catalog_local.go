@@ -37,18 +37,18 @@ type localCatalog struct {
 	freshness catalogFreshness
 	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Shards.Excluded.
 	rejection atomic.Pointer[error]
-	// defaultQuota implements Shards.DefaultQuota. In the default shard it is the optional method DefaultQuota of
-	// State, or returns nil if State lacks that method. In other shards it reads the stored catalog.
-	defaultQuota func() *command.Quota
 }
 
 func newLocalCatalog(ln *localNode) *localCatalog {
-	lc := &localCatalog{localNode: ln, freshness: catalogFreshness{since: time.Now()}}
-	lc.defaultQuota = func() *command.Quota { return lc.storedCopy().GetDefaultQuota() }
-	if state, ok := ln.o.State.(interface{ DefaultQuota() *command.Quota }); ok && ln.o.Name == Default {
-		lc.defaultQuota = state.DefaultQuota
+	return &localCatalog{localNode: ln, freshness: catalogFreshness{since: time.Now()}}
+}
+
+// defaultQuota implements Shards.DefaultQuota.
+func (lc *localCatalog) defaultQuota() *command.Quota {
+	if lc.o.Name == Default {
+		return lc.o.State.DefaultQuota()
 	}
-	return lc
+	return lc.storedCopy().GetDefaultQuota()
 }
 
 // storedCopy returns this node's copy of the catalog. It is nil on a node of the default shard, and before the first

@@ -21,9 +21,6 @@ type localNode struct {
 	// ctx is cancelled by Shards.Close.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// waitApplied waits until the entry with an index is applied, or ctx ends. It may return earlier, and returns at
-	// once if State lacks the optional method WaitApplied. So a loop that calls it must also pause.
-	waitApplied func(ctx context.Context, index uint64) error
 
 	group atomic.Pointer[Group] // nil until Shards.Start
 
@@ -32,18 +29,9 @@ type localNode struct {
 	running sync.WaitGroup
 }
 
-// entryWaiter is a State that can wait for a log entry.
-type entryWaiter interface {
-	WaitApplied(ctx context.Context, index uint64) error
-}
-
 func newLocalNode(o Options) *localNode {
 	ln := &localNode{o: o, log: o.Logger.With("component", "shards")}
 	ln.ctx, ln.cancel = context.WithCancel(context.Background())
-	ln.waitApplied = func(context.Context, uint64) error { return nil }
-	if state, ok := o.State.(entryWaiter); ok {
-		ln.waitApplied = state.WaitApplied
-	}
 	return ln
 }
 

@@ -39,7 +39,7 @@ func (s documentSize) isAtLeast(other documentSize) bool {
 }
 
 // onlyDocument returns the document that a step moves, or nil if the step moves none or several.
-func (step *Step) onlyDocument() *command.MovedDocument {
+func onlyDocument(step *command.MigrationStep) *command.MovedDocument {
 	if documents := step.Here.GetMoveHere().GetDocuments(); len(documents) == 1 {
 		return documents[0]
 	}
@@ -47,14 +47,14 @@ func (step *Step) onlyDocument() *command.MovedDocument {
 }
 
 // isOf reports whether a step would stage the same document in the same target, in any of its versions.
-func (c *stagedCopy) isOf(step *Step) bool {
+func (c *stagedCopy) isOf(step *command.MigrationStep) bool {
 	return c.shard == step.Shard && c.collection == step.Here.GetCollection() &&
-		c.document == step.onlyDocument().GetDocument().GetId()
+		c.document == onlyDocument(step).GetDocument().GetId()
 }
 
 // stage sends the target the commands that must precede a step's transaction. It returns the target's CostError
 // instead if an earlier copy shows that the transaction would be refused.
-func (mg *migrator) stage(ctx context.Context, pass *scan, step *Step) error {
+func (mg *migrator) stage(ctx context.Context, pass *scan, step *command.MigrationStep) error {
 	if step.Stage == nil || step.Shard == "" {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (mg *migrator) stage(ctx context.Context, pass *scan, step *Step) error {
 			return err
 		}
 	}
-	if moved := step.onlyDocument(); moved != nil { // other steps stage idempotency keys
+	if moved := onlyDocument(step); moved != nil { // other steps stage idempotency keys
 		pass.lastCopy = stagedCopy{
 			shard:      step.Shard,
 			collection: step.Here.GetCollection(),
@@ -90,7 +90,7 @@ func (mg *migrator) stage(ctx context.Context, pass *scan, step *Step) error {
 // checkCost returns a CostError if the target refuses an earlier copy of a step's document for its cost, and the
 // document hasn't shrunk since. So a chat that keeps growing isn't copied again. If the target no longer has the
 // chunks, they cost nothing, and the check passes.
-func (mg *migrator) checkCost(ctx context.Context, step *Step, earlier stagedCopy) error {
+func (mg *migrator) checkCost(ctx context.Context, step *command.MigrationStep, earlier stagedCopy) error {
 	here := proto.CloneOf(step.Here) // with today's title and metadata, which count too
 	moved := here.GetMoveHere().GetDocuments()[0]
 	moved.Copy = earlier.id

@@ -35,7 +35,7 @@ func (s *Shards) shareUsageLoop(ctx context.Context) {
 			s.broadcastUsage(ctx, &usageRequest{used})
 		}
 		if len(all) == 0 {
-			_ = s.waitApplied(ctx, applied+1) // a write that is charged becomes an entry
+			_ = s.o.State.WaitApplied(ctx, applied+1) // a write that is charged becomes an entry
 		}
 	}
 }

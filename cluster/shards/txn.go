@@ -476,6 +476,3 @@ func (tx *transactions) resolve(ctx context.Context, commitShard, id string) (co
 func lockedError(why string) error {
 	return &contract.OverloadError{Reason: contract.TxnLocked, RetryAfter: time.Second, Detail: why}
 }
-
-// PreparedPart is a participant's part of a cross-shard transaction, between Prepare and Finish.
-type PreparedPart command.TxnPart

@@ -138,7 +138,7 @@ func (tx *transactions) awaitNoCommitRecords(ctx context.Context) bool {
 }
 
 // resolvePart resolves an orphaned part that is prepared in this shard, and applies or discards it.
-func (tx *transactions) resolvePart(ctx context.Context, p PreparedPart) error {
+func (tx *transactions) resolvePart(ctx context.Context, p command.TxnPart) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	commitIndex, err := tx.resolve(ctx, p.CommitShard, p.ID)

@@ -2,9 +2,7 @@ package command
 
 import "iter"
 
-// Packages fsm and cluster/shards exchange the structs in this file, and may not import each other. Each of the two
-// declares its own type with the struct as the underlying type. These can't be aliases, because they are released and
-// apidiff would report an incompatible change.
+// Packages fsm and cluster/shards exchange the structs in this file, and may not import each other.
 
 // TxnPart is a participant's part of a cross-shard transaction, between Prepare and Finish.
 type TxnPart struct {

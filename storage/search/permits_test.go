@@ -33,7 +33,7 @@ func TestASearchWaitsForAPermitOfItsOwner(t *testing.T) {
 		if _, err := x.run(); !errors.Is(err, want) {
 			t.Errorf("the search of %s: %v, want %v", id, err, want)
 		}
-		part := &Part{x: x, cancel: cancel}
+		part := &ShardSearch{x: x, cancel: cancel}
 		if _, err := part.List(t.Context(), &rank.Counts{}, 0, 0, snippet.Period{}); !errors.Is(err, want) {
 			t.Errorf("the search of %s in one of several shards: %v, want %v", id, err, want)
 		}
@@ -58,7 +58,7 @@ func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
 		sources := Sources{Permits: permits}
-		view := completeView(selectsNothing{})
+		view := selectsNothing{}
 		x := &searcher{sources: sources, ctx: ctx, q: q, coll: &snippet.Collection{}, view: view}
 		if err := x.resolve(true); !errors.Is(err, want) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)

@@ -50,7 +50,7 @@ func Begin(ctx context.Context, from Sources, coll string, q *snippet.Search) (S
 func (s Search) Result() (*snippet.SearchResult, error) { return s.x.result() }
 
 // View returns the view that is searched. It is closed with the search.
-func (s Search) View() View { return s.x.view.View }
+func (s Search) View() View { return s.x.view }
 
 // Close closes the view.
 func (s Search) Close() { s.x.close() }
@@ -66,7 +66,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 	}
 	x := &searcher{
 		sources:      from,
-		view:         completeView(v),
+		view:         v,
 		ctx:          ctx,
 		meter:        snippet.MeterOf(ctx),
 		q:            q,
@@ -92,7 +92,7 @@ func tryBegin(ctx context.Context, from Sources, coll string, q *snippet.Search,
 // searcher is one search of one view.
 type searcher struct {
 	sources Sources
-	view    fullView
+	view    View
 	ctx     context.Context     // ends the search
 	meter   snippet.Meter       // accounts for the memory of the hits
 	coll    *snippet.Collection // nil: there is no such collection

@@ -16,9 +16,6 @@ type ShardSearch struct {
 	cancel context.CancelFunc
 }
 
-// Part is the released name of ShardSearch.
-type Part = ShardSearch
-
 // BeginPart begins a search by calling begin, with a context that outlives ctx once begin has returned. The caller
 // closes the search.
 func BeginPart(ctx context.Context, begin func(context.Context) (Search, error)) (*ShardSearch, error) {
@@ -41,7 +38,7 @@ func (p *ShardSearch) Close() {
 }
 
 // View returns the state. It is closed with the search.
-func (p *ShardSearch) View() View { return p.x.view.View }
+func (p *ShardSearch) View() View { return p.x.view }
 
 // step runs one step of the search. If ctx ends meanwhile, that cancels the whole search.
 func (p *ShardSearch) step(ctx context.Context, do func(x *searcher) error) error {

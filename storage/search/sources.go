@@ -48,9 +48,16 @@ type View interface {
 	// TextIndexRows returns the rows of the text index.
 	TextIndexRows() textindex.Reader
 
-	// Newest returns when the newest document of an owner was created or renewed, or that of the whole collection for
-	// the zero owner. ok is false if there is no document.
-	Newest(ctx context.Context, coll uint32, owner snippet.Owner) (ms int64, ok bool, err error)
+	// NewestAt returns when the newest document of an owner was created or renewed, or that of the whole collection for
+	// the zero owner. It leaves out those that are dated after both nowMs and the owner's last write, unless nowMs is 0.
+	NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64) (ms int64, ok bool, err error)
+	// Created returns when the oldest and the newest document of an owner were created in a period, or those of the
+	// whole collection for the zero owner. ok is false if there is no document.
+	Created(
+		ctx context.Context, coll uint32, owner snippet.Owner, p snippet.Period,
+	) (firstMs, lastMs int64, ok bool, err error)
+	// Prefetch may read the rows of a small owner ahead, for the owner's next searches.
+	Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error
 	// HasExpired reports whether a stored document has expired at a time.
 	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
 	// Select returns the snippets of the documents that a selector chooses. Unless exhaustive is set, it returns nil
@@ -59,53 +66,6 @@ type View interface {
 
 	Close()
 }
-
-// DatedView is a View that can tell which documents are dated in the future.
-type DatedView interface {
-	// NewestAt is Newest without the documents that are dated in the future: after both nowMs and the owner's last
-	// write. With nowMs 0, it leaves none out.
-	NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, nowMs int64) (ms int64, ok bool, err error)
-}
-
-// prefetcher is a View that may read the rows of a small owner ahead, for the owner's next searches.
-type prefetcher interface {
-	Prefetch(ctx context.Context, coll uint32, owner snippet.Owner, snippets int64) error
-}
-
-// fullView is a View with all optional methods. View is released, so it can't declare these methods itself.
-type fullView struct {
-	View
-	DatedView
-	CreatedView
-	prefetcher
-}
-
-// completeView looks up the optional methods of a view, and uses a default for each method that is missing.
-func completeView(v View) fullView {
-	d := &viewDefaults{v}
-	return fullView{v, optional[DatedView](v, d), optional[CreatedView](v, d), optional[prefetcher](v, d)}
-}
-
-// optional returns v if it implements the interface I, and otherwise the fallback.
-func optional[I any](v View, fallback I) I {
-	if found, ok := v.(I); ok {
-		return found
-	}
-	return fallback
-}
-
-// viewDefaults describe a view that treats future dates like any others, knows no creation times and doesn't prefetch.
-type viewDefaults struct{ view View }
-
-func (d viewDefaults) NewestAt(ctx context.Context, coll uint32, owner snippet.Owner, _ int64) (int64, bool, error) {
-	return d.view.Newest(ctx, coll, owner)
-}
-
-func (viewDefaults) Created(context.Context, uint32, snippet.Owner, snippet.Period) (int64, int64, bool, error) {
-	return 0, 0, false, nil
-}
-
-func (viewDefaults) Prefetch(context.Context, uint32, snippet.Owner, int64) error { return nil }
 
 // Text is the stored text of a snippet.
 type Text struct {

@@ -1,8 +1,6 @@
 package search
 
 import (
-	"context"
-
 	"github.com/snipdb/snipdb/storage/internal/language"
 	"github.com/snipdb/snipdb/storage/internal/unixms"
 	"github.com/snipdb/snipdb/storage/internal/vector"
@@ -52,15 +50,6 @@ func (x *searcher) keptWith(term string) (int, error) {
 		return 0, err
 	}
 	return x.index.DocFreq(x.ctx, term, x.selected.has)
-}
-
-// CreatedView is a View that knows over which time documents were created. Without that, no dates are understood.
-type CreatedView interface {
-	// Created returns when the oldest and the newest document of an owner were created in a period, or those of the
-	// whole collection for the zero owner. ok is false if there is no document.
-	Created(
-		ctx context.Context, coll uint32, owner snippet.Owner, p snippet.Period,
-	) (firstMs, lastMs int64, ok bool, err error)
 }
 
 // created implements rank.CreatedIn.

@@ -33,6 +33,10 @@ const (
 type Reranker interface {
 	// Score returns a finite logit for each text. The error is written for clients.
 	Score(ctx context.Context, query string, texts []string) ([]float32, error)
+	// CanRead is false for a text that is mostly unknown tokens.
+	CanRead(text string) bool
+	// Readable returns a text without the passages that the model can't read.
+	Readable(text string) string
 }
 
 // wantsRerank reports whether a search is to be reranked. coll may be nil. The collection's setting applies only to
@@ -83,7 +87,7 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 		return fmt.Errorf("the collection asks for it, and %s", noReranker)
 	}
 	query = norm.NFC.String(query) // as in textOf
-	if !s.RerankerVocabulary.CanRead(query) {
+	if !s.Reranker.CanRead(query) {
 		return errors.New("the query is mostly unknown tokens for the reranker")
 	}
 	timeout := rerankTimeout
@@ -105,16 +109,16 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	for rank, h := range hits {
 		// A hit that the reranker can't read keeps its rank. A multilingual embedder may have had reason to put it
 		// there.
-		if s.RerankerVocabulary.CanRead(textOf(&h, "")) {
+		if s.Reranker.CanRead(textOf(&h, "")) {
 			ranks = append(ranks, rank)
 			readable = append(readable, h)
-			texts = append(texts, s.RerankerVocabulary.Readable(textOf(&h, previous[rank])))
+			texts = append(texts, s.Reranker.Readable(textOf(&h, previous[rank])))
 		}
 	}
 	if len(readable) == 0 {
 		return nil
 	}
-	logits, err := s.Reranker.Score(ctx, s.RerankerVocabulary.Readable(query), texts)
+	logits, err := s.Reranker.Score(ctx, s.Reranker.Readable(query), texts)
 	switch {
 	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("the reranker took more than %v", timeout.Round(time.Millisecond))

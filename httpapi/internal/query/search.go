@@ -37,8 +37,6 @@ type Searcher struct {
 	// Embedders and Reranker are nil if the node has none.
 	Embedders Embedders
 	Reranker  Reranker
-	// RerankerVocabulary is required if there is a Reranker.
-	RerankerVocabulary Vocabulary
 	// BaselineCosines has, by embedder, the cosine that its model gives unrelated texts.
 	BaselineCosines map[string]float64
 	// Now is the clock against which documents expire.

@@ -14,14 +14,6 @@ type Vocabularies interface {
 	CanRead(embedder, text string) bool
 }
 
-// Vocabulary tells which texts a reranker's model can read.
-type Vocabulary interface {
-	// CanRead is false for a text that is mostly unknown tokens.
-	CanRead(text string) bool
-	// Readable returns a text without the passages that the model can't read.
-	Readable(text string) string
-}
-
 // suspectRelevance is a relevance that the vector of an unreadable text doesn't reach by chance.
 const suspectRelevance = 0.3
 

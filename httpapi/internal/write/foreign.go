@@ -110,7 +110,7 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 // warning contains no counts, so that it is the same for many requests, and clients show it only once.
 func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
 	switch {
-	case o.w.opts.Comparer == nil, sample == nil:
+	case o.w.opts.Embedders == nil, sample == nil:
 		return ""
 	case sample.missed:
 		return o.notCompared("the first documents have no vectors")
@@ -153,7 +153,7 @@ func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning
 	if isSlow && !sample.stored && time.Since(timedOut.(time.Time)) < comparePause {
 		return unavailable
 	}
-	same, err := o.w.opts.Comparer.Reproduces(ctx, coll, texts, vectors)
+	same, err := o.w.opts.Embedders.Reproduces(ctx, coll, texts, vectors)
 	if err != nil {
 		if timeout == compareTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			o.w.slowEmbedders.Store(coll.Embedder, time.Now())

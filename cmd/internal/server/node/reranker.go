@@ -89,7 +89,7 @@ func (s *server) loadReranker(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.reranker = embedder.NewRemoteRerankerWithOptions(embedder.RerankerOptions{
+		s.reranker = embedder.NewRemoteReranker(embedder.RerankerOptions{
 			URL: c.Source, Model: c.Model, Key: key, KeyHeader: c.KeyHeader,
 		})
 		return nil

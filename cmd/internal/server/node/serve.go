@@ -6,8 +6,7 @@
 //   - serve.go starts and stops the node. parts.go, shards.go, certs.go, discover.go, parser.go and searchqueue.go
 //     build its parts.
 //   - backend.go is the node as package httpapi sees it, and local.go is the node's own shard as package shards sees
-//     it. A method that one of these packages needs from another is passed on there. optional.go asserts that the
-//     parts have the methods that their users look up by a type assertion.
+//     it. A method that one of these packages needs from another is passed on there.
 //   - models.go loads the models that run in the process, revisions.go pins their commits, and embedders_check.go
 //     reports nodes whose embedders differ.
 //   - budget.go divides the memory limit, and package memory keeps the process within it.

@@ -32,7 +32,7 @@ func (s *server) openShards(ctx context.Context) (err error) {
 		Join:         s.config.Join,
 		MayBootstrap: s.config.BootstrapExpect > 0,
 		Identify:     discoverer(s.certs),
-		State:        shardState{s.fsm},
+		State:        s.fsm,
 		Endpoint:     endpoint,
 		Logger:       s.log,
 		Registerer:   cluster.GroupRegisterer(s.registry, s.config.Shard),

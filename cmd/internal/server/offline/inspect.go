@@ -180,7 +180,7 @@ func (r *Report) readPositions(dir *datadir.Dir, at storage.Position, warnings i
 		return err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	r.Inspection, err = cluster.InspectWithMembers(dir.Node(), at.Index, at.Term, r.members, snapshots, log)
+	r.Inspection, err = cluster.Inspect(dir.Node(), at.Index, at.Term, r.members, snapshots, log)
 	return err
 }
 

@@ -74,7 +74,7 @@ func recoverNode(path string, f nodeFlags, dryRun, accept bool, output, warnings
 		return err
 	}
 	applied, term := node.fsm.Applied()
-	id, err := cluster.Inspect(node.dir.Node(), applied, term, node.snapshots, node.log)
+	id, err := cluster.Inspect(node.dir.Node(), applied, term, nil, node.snapshots, node.log)
 	if err != nil {
 		return errors.Join(err, node.close())
 	}
