@@ -57,7 +57,7 @@ func (s syncTimes) typical() time.Duration {
 // follower by its mean.
 func (s syncTimes) isMuchSlowerThan(follower syncTimes) bool {
 	sample, complete := s.sample()
-	if !complete || len(follower) == 0 { // nodes of older releases report no times
+	if !complete || len(follower) == 0 {
 		return false
 	}
 	paired := follower[:min(len(sample), len(follower))]

@@ -11,7 +11,7 @@ import (
 )
 
 // roundCaller sends the RPCs of read rounds. It uses a multiplexed connection, which takes less CPU time than HTTP, to
-// each node that has offered one. An older release offers none.
+// each node that has offered one.
 type roundCaller struct {
 	roster  *roster
 	mux     *peers.Multiplexer

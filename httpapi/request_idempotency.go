@@ -64,7 +64,7 @@ func (c *call) requestHash() []byte {
 	query.Del(wire.ParamTimeout) // these don't change what is written
 	query.Del(wire.ParamRedirect)
 	query.Del(wire.ParamWait)
-	// Released clients omit force_owner for older nodes, so a retry may lack it. If the parameter affects an upload's
+	// The hashes that are stored with keys leave out force_owner. If the parameter affects an upload's
 	// result, upload.stepKey in package write adds it to the hash.
 	query.Del(wire.ParamForceOwner)
 	h := sha256.New()

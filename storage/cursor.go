@@ -56,9 +56,9 @@ func binding(coll uint32, q *snippet.ListQuery) []byte {
 	field(q.Owner.Type)
 	field(q.Owner.ID)
 	bounds := []*int64{q.UpdatedSince, q.UpdatedBefore}
-	// The creation bounds are hashed only if the query has one, so that the cursors of older releases stay valid.
-	// With BySaved, the query comes from recall. An older release checks recall's creation bounds after the listing, so
-	// its cursors don't depend on them.
+	// The creation bounds are hashed only if the query has one, and never with BySaved. Any other
+	// hash would make the cursors of the last release invalid, and that release would refuse ours during an
+	// upgrade.
 	if !q.BySaved && (q.CreatedSince != nil || q.CreatedBefore != nil) {
 		bounds = append(bounds, q.CreatedSince, q.CreatedBefore)
 	}

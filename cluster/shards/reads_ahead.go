@@ -85,7 +85,7 @@ func (a *readAhead) keep(ids []string, snippets [][]snippet.Snippet) {
 	for i, id := range ids[:n] {
 		a.fetched[id] = snippets[i]
 	}
-	if n > 0 { // a node of an older release reads nothing ahead, so stop asking it
+	if n > 0 { // stop asking a node that reads nothing ahead
 		a.expected = ids[n:]
 	}
 }

@@ -150,7 +150,7 @@ func (v *view) locate(
 	for len(located) < len(ids) { // a response has only as many documents as fit into an RPC
 		done := len(located)
 		out, err := remote.call(ctx, &readRequest{
-			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], Partial: true, OmitLarge: true,
+			Collection: v.collection, Locate: ids[done:], Slots: slots[done:], OmitLarge: true,
 		})
 		if err != nil {
 			return nil, err

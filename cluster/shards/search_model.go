@@ -95,7 +95,7 @@ func (s *Shards) CollectionInShards(ctx context.Context, name string) (all []*sn
 }
 
 // replacedModel is the model name that a shard reports for vectors that are about to be dropped, and whose model no
-// embedder has any more. It is a name rather than a flag, so that a coordinator of an older release sees a mismatch of
+// embedder has any more. It is a name rather than a flag, so that the coordinator sees a mismatch of
 // models, and warns.
 const replacedModel = "a model that is being replaced"
 

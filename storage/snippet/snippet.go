@@ -308,9 +308,9 @@ type ListQuery struct {
 	// UpdatedSince and UpdatedBefore keep documents whose last change was at
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
-	// BySaved uses Document.SavedMs instead of UpdatedMs, both for UpdatedSince and UpdatedBefore and for sorting. A
-	// node of an older release ignores BySaved. Its result is still right, because its shard has no backdated
-	// documents. For the sake of such nodes, a cursor isn't bound to BySaved, nor to the times of creation beside it.
+	// BySaved uses Document.SavedMs instead of UpdatedMs, both for UpdatedSince and UpdatedBefore and for sorting.
+	// A cursor isn't bound to BySaved, nor to the times of creation beside it. That can't change while clients hold
+	// cursors of the last release.
 	BySaved bool `json:",omitempty"`
 	// CreatedSince and CreatedBefore bound the time of creation.
 	CreatedSince, CreatedBefore *int64 `json:",omitempty"`

@@ -96,7 +96,7 @@ func EncodeError(err error) *RemoteError {
 		out.RetryAfterMs = (overload.RetryAfter + time.Millisecond - 1).Milliseconds() // rounded up
 		return out
 	}
-	// A CostError has the code of ErrTooLarge, which older releases know, and a reason that tells the two apart.
+	// A CostError has the code of ErrTooLarge, and a reason that tells the two apart.
 	if cost, ok := errors.AsType[*contract.CostError](err); ok && code != codeUnknown {
 		out := newRemoteError(codeTooLarge, "%s", cost.Detail)
 		out.Reason = contract.MemoryLow

@@ -10,7 +10,7 @@ import (
 
 // This file has the parts of the search RPC that find the speakers and dates of a query.
 
-// userTimeToProto leaves the field unset for the zero time, because a node of an older release refuses it.
+// userTimeToProto leaves the field unset for the zero time.
 func userTimeToProto(t time.Time) string {
 	if t.IsZero() {
 		return ""
