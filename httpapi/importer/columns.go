@@ -75,7 +75,7 @@ func (o *Options) ownerField() (ownerType, field string) {
 func (in *input) ownerValue(rec *record) (name string, v value, err error) {
 	_, field := in.ownerField()
 	asWritten := record{fields: rec.unlifted, columns: rec.columns}
-	if name, v, err := asWritten.lookUp(field, "--owner-field"); err == nil {
+	if name, v, err := asWritten.lookUp(field, "--owner-field"); err == nil && rec.unlifted != nil {
 		return name, v, nil
 	}
 	return rec.lookUp(field, "--owner-field")

@@ -88,7 +88,7 @@ func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []
 	if isDocument && len(inner) == 1 && isBareText {
 		only.id = outer.id
 		only.partOf = outer.partOf
-		only.key = ""
+		only.keys = nil
 		for name, v := range outer.fields {
 			isInheritedTitle := v.text != "" && v.text == only.title
 			if !isInheritedTitle {
@@ -97,7 +97,7 @@ func (in *input) withEnclosing(outer record, inner []record, isDocument bool) []
 		}
 		return inner
 	}
-	isMap := only.key != "" // its members are records under their keys, so none describes the others
+	isMap := only.keys != nil // its members are records under their keys, so none describes the others
 	for name, v := range outer.fields {
 		isMap = isMap && (v.json.Kind() == '{' || v.empty)
 		isTitle := slices.Contains(titleNames, normalizeName(name))
@@ -131,15 +131,16 @@ func addKey(records []record, name string) {
 	name = cutTitle(name)
 	for i := range records {
 		if rec := &records[i]; name != rec.id && (rec.doc == nil || name != rec.doc.ID) {
-			rec.key = strings.TrimSuffix(name+"/"+rec.key, "/")
+			rec.keys = append(rec.keys, name)
 		}
 	}
 }
 
 // addInherited adds the record's key and inherited fields to f, except for those that only repeat its title.
 func (rec *record) addInherited(f fields) {
-	if rec.key != "" {
-		f.keep("key", textValue(rec.key))
+	if keys := slices.Clone(rec.keys); keys != nil {
+		slices.Reverse(keys)
+		f.keep("key", textValue(strings.Join(keys, "/")))
 	}
 	for _, outer := range rec.around {
 		for _, name := range slices.Sorted(maps.Keys(outer)) {
@@ -179,7 +180,10 @@ func (in *input) inheritNatively(rec *record, doc *wire.DocumentInput) error {
 
 // owner returns the owner that a value names in the form of the HTTP API, or nil.
 func (v value) owner() *wire.Owner {
-	f, _ := jsonFields(v.json) // a value that isn't an object yields no fields
+	if v.json.Kind() != '{' {
+		return nil
+	}
+	f, _ := jsonFields(v.json) // a damaged object has no fields
 	for name := range f {
 		if name != "type" && name != "id" {
 			return nil

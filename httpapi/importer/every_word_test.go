@@ -253,3 +253,12 @@ func TestANumberTypedAsTextGetsANote(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
+
+func TestRowsWithOwnersAreNeverOneDocument(t *testing.T) {
+	for name, content := range tableFiles(t, "User ID,Town / ana,Leeds / bo,York") {
+		got, err := ReadFile(name, []byte(content), Options{OwnerField: "user_id"})
+		if err != nil || len(got.Documents) != 2 || got.Documents[1].Owner == nil || got.Documents[1].Owner.ID != "bo" {
+			t.Errorf("%s: got %+v, %v", name, got, err)
+		}
+	}
+}

@@ -250,8 +250,9 @@ func (m *mailReader) noteDamage(err error) {
 
 // joinParts returns the texts of all parts, or the best of them if they are alternatives.
 func (m *mailReader) joinParts(parts message.MultipartReader, areAlternatives bool) string {
+	const mostCompared = 8 // each comparison reads the best version again
 	var texts []string
-	for m.err == nil {
+	for n := 0; m.err == nil; n++ {
 		part, err := parts.NextPart()
 		if part == nil {
 			if err != io.EOF { //nolint:errorlint // the library wraps io.EOF if the last boundary is missing
@@ -270,7 +271,7 @@ func (m *mailReader) joinParts(parts message.MultipartReader, areAlternatives bo
 		text := m.text(part)
 		switch kind, _, _ := part.Header.ContentType(); {
 		case strings.TrimSpace(text) == "":
-		case !areAlternatives || len(texts) == 0:
+		case !areAlternatives, len(texts) == 0, n >= mostCompared:
 			texts = append(texts, text)
 		default:
 			texts[0] = m.better(texts[0], text, kind != "text/calendar")

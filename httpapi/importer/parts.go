@@ -127,6 +127,9 @@ func (v value) sentences() (found []string) {
 	if isProse(v.text, proseWords) {
 		return []string{cmp.Or(v.shown, v.text)}
 	}
+	if v.text != "" {
+		return nil
+	}
 	hasProse := false
 	for name, text := range stringsIn(v.json) {
 		isSentence := isProse(text, proseWords)

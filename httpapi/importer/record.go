@@ -90,9 +90,10 @@ type record struct {
 	hidden bool
 	// speaker is who wrote a message, and speakerField the field that says so.
 	speaker, speakerField string
-	// inheritance comes from the enclosing objects, and key has the names of their members that lead to the record.
+	// inheritance comes from the enclosing objects, and keys names their members that lead to the record, the
+	// innermost first.
 	inheritance
-	key string
+	keys []string
 	// leftOutAs is set for a message that was discarded or is repeated, to its name in Source.LeftOut.
 	leftOutAs string
 	// branches has the ids of the discarded messages that are nested in this record.

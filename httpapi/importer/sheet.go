@@ -141,7 +141,11 @@ func (s *worksheet) chooseRows(sample []office.Row) sheetRows {
 	}
 	found = found[comments:]
 	s.in.findHeader(&l, found)
-	if !l.unclear && s.hasTexts(&l) {
+	_, ownerField := s.in.ownerField()
+	hasOwners := slices.ContainsFunc(l.names, func(name string) bool {
+		return ownerField != "" && normalizeName(name) == normalizeName(ownerField)
+	})
+	if hasOwners || !l.unclear && s.hasTexts(&l) {
 		s.hasRecords = true
 		return s.recordRows(&l, sample[comments:])
 	}
