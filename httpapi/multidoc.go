@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -200,9 +201,17 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if c.params.Has(wire.ParamGroupBy) && field == "" {
 		return nil, apierr.Param(wire.ParamGroupBy, "must be a field of the metadata")
 	}
+	grouped := fmt.Sprintf("the field %.100q", field)
+	if c.query.byOwner {
+		if field != "" {
+			return nil, apierr.Param(wire.ParamByOwner, "and group_by exclude each other: send one of the two")
+		}
+		field = snippet.GroupByOwner
+		grouped = "the owner"
+	}
 	limited := c.params.Has(wire.ParamLimit)
 	if limited && field == "" {
-		return nil, apierr.Param(wire.ParamLimit, "needs group_by: it is the number of the most frequent values")
+		return nil, apierr.Param(wire.ParamLimit, "needs group_by or by_owner: it is the number of the most frequent values")
 	}
 	// The collection's own count is the answer, unless it may include documents that have expired.
 	if wholeCollection && field == "" && coll.Expiring == 0 {
@@ -220,13 +229,13 @@ func countDocuments(c *call, v View) (*reply, error) {
 	}
 	if count.TooLarge() {
 		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
-			"the values of the field %.100q have more than %d MiB together: give a lower limit, or a filter",
-			field, snippet.MaxLargeGroupBytes>>20)
+			"the values of %s have more than %d MiB together: give a lower limit, or a filter",
+			grouped, snippet.MaxLargeGroupBytes>>20)
 	}
 	if count.TooManyGroups() {
 		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
-			"the field %.100q has more than %d values: give a limit to get the most frequent ones, or a filter",
-			field, snippet.MaxGroups)
+			"%s has more than %d values: give a limit to get the most frequent ones, or a filter",
+			grouped, snippet.MaxGroups)
 	}
 	out := wire.CountResult{Documents: count.Documents, Exact: exact}
 	for _, g := range count.Groups() {

@@ -205,6 +205,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamAllIDs:         flagSchema,
 	wire.ParamForceOwner:     flagSchema,
 	wire.ParamExpiresAt:      timeSchema,
+	wire.ParamByOwner:        flagSchema,
 	wire.ParamInFolder:       flagSchema,
 	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,

@@ -49,6 +49,7 @@ type parsedQuery struct {
 	sync          bool
 	inFolder      bool
 	allIDs        bool
+	byOwner       bool
 	forceOwner    bool
 	errorsOnly    bool
 	julepVectors  bool
@@ -119,6 +120,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.stopOnError, err = parseWord(name, text, flagWords)
 	case wire.ParamInFolder:
 		q.inFolder, err = parseWord(name, text, flagWords)
+	case wire.ParamByOwner:
+		q.byOwner, err = parseWord(name, text, flagWords)
 	case wire.ParamAllIDs:
 		q.allIDs, err = parseWord(name, text, flagWords)
 	case wire.ParamForceOwner:

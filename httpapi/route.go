@@ -137,7 +137,7 @@ var (
 	// waitParams are those of writes with texts.
 	waitParams   = []string{wire.ParamWait}
 	deleteParams = append([]string{wire.ParamID}, filterParams...)
-	countParams  = append([]string{wire.ParamGroupBy, wire.ParamLimit}, filterParams...)
+	countParams  = append([]string{wire.ParamGroupBy, wire.ParamByOwner, wire.ParamLimit}, filterParams...)
 	listParams   = append([]string{
 		wire.ParamID, wire.ParamLimit, wire.ParamCursor, wire.ParamOrder, wire.ParamOrderBy,
 		wire.ParamWithSnippets, wire.ParamWithEmbeddings, wire.ParamWithSavedAt, wire.ParamPartial,

@@ -25,6 +25,7 @@ func searchSnippets(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.Like = in.Like
 	result, err := c.s.searcher.Search(c.ctx(), r, q)
 	if err != nil {
 		return nil, err
@@ -132,6 +133,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 			Similarity:   h.Similarity,
 			TextScore:    h.TextScore,
 			RerankScore:  h.RerankScore,
+			Explain:      renderExplanation(h.Explanation),
 			TitleMatched: h.TitleMatched,
 			Content:      h.Content,
 			Highlights:   h.Highlights,
@@ -157,6 +159,23 @@ func renderNeighbors(all []snippet.Neighbor, lines snippet.Lines) (out []wire.Ne
 		out = append(out, wire.Neighbor{
 			Index: n.Index, Page: n.Place.Page, Slide: n.Place.Slide, Line: lines.At(n.Index), Content: n.Content,
 		})
+	}
+	return out
+}
+
+func renderExplanation(e *snippet.Explanation) *wire.Explanation {
+	if e == nil {
+		return nil
+	}
+	evidence := func(side snippet.Evidence) *wire.Evidence {
+		if side.Score == nil && side.Points == 0 {
+			return nil
+		}
+		return new(wire.Evidence(side))
+	}
+	out := &wire.Explanation{Text: evidence(e.Text), Vector: evidence(e.Vector)}
+	for _, boost := range e.Boosts {
+		out.Boosts = append(out.Boosts, wire.Boost(boost))
 	}
 	return out
 }

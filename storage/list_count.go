@@ -59,7 +59,7 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 	// Read the documents whose value of the groupBy field isn't in the index.
 	err = s.eachMatch(ctx, coll, selector, unknown, func(d *snippet.Document) error {
 		if !count.TooManyGroups() {
-			count.Add(d.Metadata, groupBy)
+			count.Add(d, groupBy)
 		}
 		return nil
 	})

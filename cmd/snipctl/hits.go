@@ -91,12 +91,50 @@ func (p hitPage) hit(hit *wire.Hit) []string {
 			rows = append(rows, margin+row)
 		}
 	}
+	for _, explanation := range explanationRows(hit.Explain) {
+		for _, row := range wrapStyled(faintStyle+explanation+noStyle, p.columns-len(margin)) {
+			rows = append(rows, margin+row)
+		}
+	}
 	own := p.textRows(text.lines, words)
 	if len(hit.Before)+len(hit.After) == 0 {
 		return append(rows, passage(own)...)
 	}
 	// The user has asked for the neighboring snippets in order to read continuous text, so the hit isn't shortened.
 	return slices.Concat(rows, p.neighborRows(hit.Before, source), own, p.neighborRows(hit.After, source))
+}
+
+// explanationRows returns a row for each part of a hit's score, with its points. e may be nil.
+func explanationRows(e *wire.Explanation) (rows []string) {
+	if e == nil {
+		return nil
+	}
+	addSide := func(name string, side *wire.Evidence) {
+		if side == nil {
+			return
+		}
+		row := fmt.Sprintf("%+.4f %s", side.Points, name)
+		if side.Rank > 0 {
+			row += fmt.Sprintf(", rank %d", side.Rank)
+		}
+		if side.Score != nil {
+			row += fmt.Sprintf(", score %.3f", *side.Score)
+		}
+		if len(side.Words) > 0 {
+			row += ": " + display.Clean(strings.Join(side.Words, " "))
+		}
+		rows = append(rows, row)
+	}
+	addSide("text", e.Text)
+	addSide("vector", e.Vector)
+	for _, boost := range e.Boosts {
+		row := fmt.Sprintf("%+.4f %s", boost.Points, display.Clean(boost.Name))
+		if boost.Factor != 0 {
+			row += fmt.Sprintf(", factor %.3f", boost.Factor)
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // neighborRows returns the rows of the snippets before or after a hit. A bar in the margin distinguishes them from the

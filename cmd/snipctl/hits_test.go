@@ -80,6 +80,18 @@ a.py:98  relevance 0.80
    99
   100  def get[Total](**a):
   101      pass`},
+		"an explanation": {
+			wire.Hit{ID: "a", Content: "tea", Explain: &wire.Explanation{
+				Text:   &wire.Evidence{Rank: 2, Score: new(7.1), Points: 0.3, Words: []string{"tea", "\x1b"}},
+				Vector: &wire.Evidence{Points: 0.2},
+				Boosts: []wire.Boost{{Name: "heading", Factor: 2, Points: 0.5}, {Name: "later_round", Points: -1}},
+			}}, `{}`, `
+a  relevance 0.80
+  +0.3000 text, rank 2, score 7.100: tea �
+  +0.2000 vector
+  +0.5000 heading, factor 2.000
+  -1.0000 later_round
+  tea`},
 		"a turn": {
 			wire.Hit{ID: "s1", Index: 2, Owner: &wire.Owner{Type: "user", ID: "ana"}, Content: "Ana: 2**3 is <b>8</b>"},
 			`{"format":7}`, "\ns1  index 2 · owner user/ana · relevance 0.80\n  Ana: 2**3 is <b>8</b>"},

@@ -36,6 +36,7 @@ func (a *app) searchCommand() *cobra.Command {
 		limit           int
 		leastSimilarity float64
 		ranking         rankingFlags
+		like            exampleFlags
 	)
 	cmd := &cobra.Command{
 		Use:   "search COLLECTION [TEXT...]",
@@ -46,6 +47,8 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes raft log                    # any word; more words rank higher
   snipctl search notes '+raft -paxos "log index"'  # required, excluded, a phrase
   snipctl search notes 'repl*'                     # a prefix
+  snipctl search notes --like raft.md              # what is similar to a document
+  snipctl search notes raft --explain              # why each hit has its place
   snipctl search notes holiday --around 2026-03    # prefer what was created then
   snipctl search chats 'What did we decide yesterday?' --now "$(date -Iseconds)"
 
@@ -74,14 +77,19 @@ it may be unrelated, or the answer in other words.`,
 	f.IntVar(&in.Neighbors, "neighbors", 0, "also show this many snippets before and after each hit, up to 10")
 	f.BoolVar(&in.Exact, "exact", false, "compare all vectors, even if the collection allows approximate searches")
 	f.Float64Var(&leastSimilarity, "min-similarity", 0, "drop hits with a lower vector similarity")
+	f.BoolVar(&in.Explain, "explain", false, "show how each hit came by its score")
+	like.add(f)
 	addPartialFlag(cmd, &in.Partial)
 	ranking.add(f, &in)
 	read.add(cmd, client.LevelLinearizable)
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.options()
 		in.Text = strings.Join(args[1:], " ")
-		if in.Text == "" && vectorFile == "" {
-			return usagef("give a text, --vector-file, or both")
+		if err := like.apply(f, &in); err != nil {
+			return err
+		}
+		if hasQuery := in.Text != "" || vectorFile != ""; hasQuery == (in.Like != nil) {
+			return usagef("give a text, --vector-file, or both; or else --like")
 		}
 		if vectorFile != "" {
 			var err error
@@ -104,7 +112,7 @@ it may be unrelated, or the answer in other words.`,
 			return err
 		}
 		in.Limit = &limit
-		in.Highlight = in.Text != ""
+		in.Highlight = in.Text != "" || in.Like != nil
 		a.explainsWarnings = true
 		found, meta, err := cl.Search(ctx, args[0], in, opts...)
 		if err != nil {
@@ -144,6 +152,33 @@ it may be unrelated, or the answer in other words.`,
 		return nil
 	})
 	return cmd
+}
+
+// exampleFlags are the flags of a search by example.
+type exampleFlags struct {
+	id    string
+	owner ownerFlag
+	index int
+}
+
+func (e *exampleFlags) add(f *pflag.FlagSet) {
+	f.StringVar(&e.id, "like", "", "search for what is similar to the document with this id, and leave it out")
+	f.Var(&e.owner, "like-owner", "with --like: that document's owner, if ids are per owner (default: the only --owner)")
+	f.IntVar(&e.index, "like-index", 0, "with --like: take only this snippet as the example")
+}
+
+func (e *exampleFlags) apply(f *pflag.FlagSet, in *wire.SearchInput) error {
+	if !f.Changed("like") {
+		if f.Changed("like-owner") || f.Changed("like-index") {
+			return usagef("--like-owner and --like-index need --like")
+		}
+		return nil
+	}
+	in.Like = &wire.Example{ID: e.id, Owner: e.owner.one()}
+	if f.Changed("like-index") {
+		in.Like.Index = &e.index
+	}
+	return nil
 }
 
 // rankingFlags are the flags of search that change which hits come first.
@@ -345,6 +380,9 @@ func (a *app) hitTable(hits []wire.Hit, withOwners bool) error {
 			addRow("-", neighbor.Index, "-", textBeginning(neighbor.Content))
 		}
 		addRow(fmt.Sprintf("%.4f", hit.Score), hit.Index, fmt.Sprintf("%.2f", hit.Relevance), text)
+		for _, reason := range explanationRows(hit.Explain) {
+			addRow("-", hit.Index, "-", styled(reason))
+		}
 		for _, neighbor := range hit.After {
 			addRow("-", neighbor.Index, "-", textBeginning(neighbor.Content))
 		}

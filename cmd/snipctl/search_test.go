@@ -56,6 +56,10 @@ func TestSearchRequests(t *testing.T) {
 		{strings.Fields("x --now 2026-02-12T08:00:00+09:00 --around yesterday"),
 			`{"text":"x","limit":10,"around":{"from":"2026-02-10T15:00:00.000Z","to":"2026-02-11T15:00:00.000Z"},` +
 				`"now":"2026-02-12T08:00:00+09:00","highlight":true}`},
+		{strings.Fields("x --explain"), `{"text":"x","limit":10,"highlight":true,"explain":true}`},
+		{strings.Fields("--like a"), `{"like":{"id":"a"},"limit":10,"highlight":true}`},
+		{strings.Fields("--like a --like-owner user/ana --like-index 0"),
+			`{"like":{"id":"a","owner":{"type":"user","id":"ana"},"index":0},"limit":10,"highlight":true}`},
 		{strings.Fields("x --neighbors 2"), `{"text":"x","limit":10,"highlight":true,"neighbors":2}`},
 		{strings.Fields("x --understand=false"), `{"text":"x","understand":false,"limit":10,"highlight":true}`},
 		{[]string{"x", "--vector-file", raw, "--mode", "hybrid", "--min-similarity", "0"},

@@ -354,6 +354,13 @@ func (c *Client) Search(
 	if cfg.owner != nil {
 		in.Owners = &wire.Only[wire.Owner]{*cfg.owner}
 	}
+	if in.Like != nil {
+		like := *in.Like
+		if like.Owner, err = cfg.ownerOr(like.Owner); err != nil {
+			return nil, Meta{}, err
+		}
+		in.Like = &like
+	}
 	r := &request{
 		method: http.MethodPost,
 		path:   path("collections", coll, "search"),

@@ -92,6 +92,19 @@ func (c *Client) CountDocuments(
 	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
 }
 
+// CountByOwner counts the documents of each owner that match the filter. The value of a group is a wire.Owner. With a
+// limit of 1 to 1,000, it returns only the largest groups. With 0, it fails if there are more than 1,000.
+func (c *Client) CountByOwner(
+	ctx context.Context, coll string, f Filter, limit int, opts ...ReadOption,
+) (*wire.CountResult, Meta, error) {
+	q := f.values()
+	q.Set(wire.ParamByOwner, "true")
+	if limit != 0 {
+		q.Set(wire.ParamLimit, strconv.Itoa(limit))
+	}
+	return readMatching(ctx, c, coll, "count", f, q, opts, &wire.CountResult{Exact: true})
+}
+
 // CountMostFrequent is like CountDocuments, but works for a field with any number of distinct values. It returns only
 // the most frequent values. limit says how many, and is at most 1,000.
 func (c *Client) CountMostFrequent(

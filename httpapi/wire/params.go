@@ -38,6 +38,7 @@ const (
 	ParamFilter         = "filter"         // JSON, as in a search
 	ParamID             = "id"             // of a document; may be repeated
 	ParamGroupBy        = "group_by"       // of a count: a field of the metadata
+	ParamByOwner        = "by_owner"       // of a count: group by the documents' owners
 	ParamWait           = "wait"           // embedded: respond when the texts have their vectors
 	ParamName           = "name"           // of an uploaded file
 	ParamIDPrefix       = "id_prefix"      // upload: put in front of every id

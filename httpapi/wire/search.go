@@ -12,6 +12,10 @@ type SearchInput struct {
 	Text         string `json:"text,omitempty"`
 	Vector       Floats `json:"vector,omitempty"`
 	VectorBase64 string `json:"vector_base64,omitempty"`
+	// Like searches for what is similar to a stored document, and leaves that document out. It takes the place of text
+	// and vector. The query is the mean of the vectors of the document's first 100 snippets. If they have none, or with
+	// the mode text, it is their first 2,000 bytes of text. The mode hybrid uses both.
+	Like *Example `json:"like,omitempty"`
 	// Syntax is operators (the default) or plain. With operators, the text may have +required and -excluded words, "a
 	// phrase" and prefix*. With plain, it is only words.
 	Syntax string `json:"syntax,omitempty"`
@@ -78,11 +82,22 @@ type SearchInput struct {
 	// EmbeddingsBase64 returns the vectors as base64, which is smaller and faster than JSON arrays.
 	EmbeddingsBase64 bool `json:"embeddings_base64,omitempty"`
 	Highlight        bool `json:"highlight,omitempty"`
+	// Explain has each hit say how it came by its score.
+	Explain bool `json:"explain,omitempty"`
 	// Neighbors, from 0 to 10, is how many snippets before and after each hit are returned with it. They are from the
 	// same version of the document, and don't change the ranking.
 	Neighbors int `json:"neighbors,omitempty"`
 	// Partial leaves out the shards that are down, instead of failing. MissingShards in the response names them.
 	Partial bool `json:"partial,omitempty"`
+}
+
+// Example is the document of a search by example.
+type Example struct {
+	ID string `json:"id"`
+	// Owner is needed only if ids are per owner. It defaults to the token's owner, or to the only one in owners.
+	Owner *Owner `json:"owner,omitempty"`
+	// Index makes one snippet the example. The whole document is still left out.
+	Index *int `json:"index,omitempty"`
 }
 
 // Period is a period of time. One of its bounds may be absent.
@@ -165,6 +180,8 @@ type Hit struct {
 	TextScore  *float64 `json:"text_score,omitempty"`
 	// RerankScore is the reranker's score, from 0 to 1. It is absent if the hit wasn't reranked.
 	RerankScore *float64 `json:"rerank_score,omitempty"`
+	// Explain is present if the search has asked for it.
+	Explain *Explanation `json:"explain,omitempty"`
 	// TitleMatched means that words of the query are in the document's title.
 	TitleMatched bool   `json:"title_matched,omitempty"`
 	Content      string `json:"content"`
@@ -188,6 +205,42 @@ type Hit struct {
 	Before []Neighbor `json:"before,omitempty"`
 	// After has the following snippets in the document's order, if the search has asked for neighbors.
 	After []Neighbor `json:"after,omitempty"`
+}
+
+// Explanation says how a hit came by its score, which is the sum of the points of text, vector and all boosts.
+// Diversity then changes the order, but no score.
+type Explanation struct {
+	// Text is what the words say for the hit. It is absent if they say nothing.
+	Text *Evidence `json:"text,omitempty"`
+	// Vector is what the vector says for the hit. It is absent if it says nothing.
+	Vector *Evidence `json:"vector,omitempty"`
+	// Boosts are the later steps that have changed the score, in order.
+	Boosts []Boost `json:"boosts,omitempty"`
+}
+
+// Evidence is what one side of a search, its words or its vector, says for a hit.
+type Evidence struct {
+	// Rank is the hit's place by this side alone, from 1. It is absent if the hit is not among the side's candidates.
+	Rank int `json:"rank,omitempty"`
+	// Score is the BM25 score or the similarity, if the hit has one. A hybrid search may rank by a close approximation
+	// of the similarity, which is then shown here.
+	Score *float64 `json:"score,omitempty"`
+	// Points are this side's part of the hit's score. A snippet without a vector gets points for it from its words.
+	Points float64 `json:"points"`
+	// Words are those of the title and the snippet that match the query, as they are written there.
+	Words []string `json:"words,omitempty"`
+}
+
+// Boost is a step of the ranking that has raised or lowered a hit's score.
+type Boost struct {
+	// Name is neighbors (adjacent snippets match too), heading (the query names it), fact (about the named speaker),
+	// time (recency, around, or a date in the query), other_speaker, long_turn, later_round (the hit was not among the
+	// first candidates), reranker, or former_versions (the hit was found behind many of these). More may be added.
+	Name string `json:"name"`
+	// Factor is the ratio of the scores after and before the step. It is absent unless both are above 0.
+	Factor float64 `json:"factor,omitempty"`
+	// Points are what the step has added. They are negative if it has lowered the score.
+	Points float64 `json:"points"`
 }
 
 // Neighbor is a snippet near a hit, in the same document.

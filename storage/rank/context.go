@@ -1,6 +1,10 @@
 package rank
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
 
 // A snippet often depends on those around it: the reply "Yes, last May!" has none of the words of the question that it
 // answers. So in a hybrid search, a hit gains a share of the scores of its neighbours in the document.
@@ -67,21 +71,22 @@ func (r *Ranking) addContext(hits []Scored) error {
 				}
 			}
 		}
-		hits[i].Score += float64(contextWeight * sum)
+		score := hits[i].Score + float64(contextWeight*sum)
 		if before > 0 && r.Understanding.hasSpeaker {
 			traits, err := r.Traits(hits[i])
 			if err != nil {
 				return err
 			}
 			if traits&BySpeaker != 0 { // a reply; it has gained contextWeight of the question already
-				hits[i].Score += float64((replyWeight - contextWeight) * before)
+				score += float64((replyWeight - contextWeight) * before)
 			}
 		}
+		r.boost(&hits[i], snippet.BoostNeighbors, score)
 		if place.BeginsNamedSection {
-			hits[i].Score *= sectionBoost
+			r.boost(&hits[i], snippet.BoostHeading, score*sectionBoost)
 		}
 	}
-	scaleToOne(hits)
+	r.scaleToOne(hits)
 	sortHits(hits[:targets]) // the remaining hits already had lower scores
 	return nil
 }
@@ -98,13 +103,13 @@ func above(hits []Scored, n int) int {
 	return n
 }
 
-// scaleToOne divides scores, which aren't negative, by the highest.
-func scaleToOne(hits []Scored) {
-	highest := 0.0
+// scaleToOne divides scores, which aren't negative, by the highest, and returns that.
+func scaleToOne(hits []Scored) (highest float64) {
 	for _, hit := range hits {
 		highest = max(highest, hit.Score)
 	}
 	for i := 0; i < len(hits) && highest > 0; i++ {
 		hits[i].Score /= highest
 	}
+	return highest
 }

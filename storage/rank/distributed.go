@@ -166,8 +166,11 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 		result.Warn(snippet.WarningOutdatedIndex)
 	}
 	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
-	result.Hits, err = c.fetch(page)
-	return result, err
+	if result.Hits, err = c.fetch(page); err != nil {
+		return nil, err
+	}
+	ranking.Explain(result.Hits, page)
+	return result, nil
 }
 
 // scatter runs a step on all shards in parallel and waits for them. It repeats the first step until validate accepts

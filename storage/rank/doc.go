@@ -85,6 +85,7 @@
 //	facts.go        the fact about the speaker that comes before the speaker's turns
 //	statements.go   statements by other speakers, which are demoted less
 //	length.go       demoting long turns
+//	explain.go      the record of these steps for Search.Explain; a step changes a score only through it
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query
 package rank

@@ -1,5 +1,7 @@
 package rank
 
+import "github.com/snipdb/snipdb/storage/snippet"
+
 // A speaker's turns have the words of many questions by chance: "I live for the weekends" matches "Where does Ben
 // live?" far better by text than "Ben has a flat in Leeds" does. But a fact was stored to answer such questions. So the
 // best fact about the named speaker comes first, if its meaning is near enough to what the question asks.
@@ -44,10 +46,10 @@ func (r *Ranking) preferFact(hits []Scored, statements map[uint64]bool) error {
 			return err
 		}
 		if outranks {
-			best[i].Score = factLead * rivals[0].Score
+			r.boost(&best[i], snippet.BoostFact, factLead*rivals[0].Score)
 		}
 	}
-	scaleToOne(hits)
+	r.scaleToOne(hits)
 	sortHits(best)
 	return nil
 }

@@ -1,6 +1,9 @@
 package rank
 
-import "github.com/snipdb/snipdb/storage/internal/language"
+import (
+	"github.com/snipdb/snipdb/storage/internal/language"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
 
 // Long turns tend to rank too high. An assistant's long reply is similar to every question on its subject, and also
 // gains score from the replies around it, whereas the user mentions a fact once, in a short turn. So the score of a
@@ -60,7 +63,7 @@ func (r *Ranking) preferShortTurns(hits []Scored, want int) error {
 		if err != nil {
 			return err
 		}
-		hits[i].Score *= weight
+		r.boost(&hits[i], snippet.BoostLongTurn, hit.Score*weight)
 		highest = max(highest, hits[i].Score)
 		changed = changed || weight < 1
 		if relevant {
@@ -68,7 +71,7 @@ func (r *Ranking) preferShortTurns(hits []Scored, want int) error {
 		}
 	}
 	if changed {
-		scaleToOne(hits)
+		r.scaleToOne(hits)
 		sortHits(hits)
 	}
 	return nil

@@ -145,6 +145,16 @@ type Side struct {
 	Margin func(score float64) float64
 	// Trust is the weight of the list in the relative fusion, which depends on the query.
 	Trust float64
+	// Points, unless it is nil, gets what the list has added to the fused score of each snippet, before any scaling.
+	Points map[uint64]float64
+}
+
+// award adds points to a fused score.
+func (s *Side) award(hit *Scored, points float64) {
+	hit.Score += float64(points) // the conversion prevents a fused multiply-add, which rounds differently
+	if s.Points != nil {
+		s.Points[hit.Number] = points
+	}
 }
 
 // textWeight is the factor of the text's trust. Between 0.6 and 1, the quality of the ranking hardly differs.
@@ -243,7 +253,7 @@ func Fuse(how snippet.Fusion, text, vector Side, weight float64) []Scored {
 	case snippet.RRF:
 		for i, side := range []Side{text, vector} {
 			for rank, hit := range side.Best {
-				fused[at[hit.Number]].Score += float64(2 * part(weight, i) / float64(rankConstant+rank+1))
+				side.award(&fused[at[hit.Number]], 2*part(weight, i)/float64(rankConstant+rank+1))
 			}
 		}
 	case snippet.DBSF:
@@ -251,7 +261,7 @@ func Fuse(how snippet.Fusion, text, vector Side, weight float64) []Scored {
 			normal := deviation(side.Best)
 			for j := range fused {
 				if score, ok := side.Score(fused[j].Number); ok {
-					fused[j].Score += float64(part(weight, i) * normal(score))
+					side.award(&fused[j], part(weight, i)*normal(score))
 				}
 			}
 		}
@@ -285,7 +295,8 @@ func relative(hits []Scored, text, vector Side, weight float64) {
 		if !embedded { // so that a new note is found before it is embedded
 			vectorShare = textShare
 		}
-		hits[i].Score = float64((1-weight)*text.Trust*textShare) + float64(weight*vector.Trust*vectorShare)
+		text.award(&hits[i], (1-weight)*text.Trust*textShare)
+		vector.award(&hits[i], weight*vector.Trust*vectorShare)
 	}
 	scaleToOne(hits)
 }

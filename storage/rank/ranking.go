@@ -72,6 +72,8 @@ type Ranking struct {
 
 	// verdicts caches the results of isRelevant, by snippet number.
 	verdicts map[uint64]bool
+	// explained has the explanations of the current round's hits, and after find those of its result.
+	explained explanations
 }
 
 // Best returns at least the first want hits, or all if there are fewer.
@@ -88,8 +90,8 @@ func (r *Ranking) Best(want int) ([]Scored, error) {
 		if err != nil {
 			return nil, err
 		}
-		if r.Search.OneADocument {
-			if hits, err = r.oneADocument(hits); err != nil {
+		if r.Search.OneADocument || r.Search.Without != "" {
+			if hits, err = r.byDocument(hits); err != nil {
 				return nil, err
 			}
 		}
@@ -118,9 +120,13 @@ func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
 // oneSide returns the best want hits of a search that isn't hybrid.
 func (r *Ranking) oneSide(want int) (hits []Scored, all bool, err error) {
 	if r.Search.Mode == snippet.ByText {
-		return r.Match(want, nil)
+		hits, all, err = r.Match(want, nil)
+		r.explainSides(hits, Side{Best: hits}, Side{})
+	} else {
+		hits, all, err = r.Near(want)
+		r.explainSides(hits, Side{}, Side{Best: hits})
 	}
-	return r.Near(want)
+	return hits, all, err
 }
 
 // relevantOfOneSide is oneSide without the hits below MinRelevance.
@@ -157,7 +163,9 @@ func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err erro
 func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 	seen := map[uint64]bool{}
 	lower := 0.0
+	var earlier explanations // of the hits that earlier rounds have kept
 	for depth := fusedDepth; ; depth *= 10 {
+		r.explained = nil
 		c, err := r.round(depth)
 		if err == nil && r.Search.PrefersTime() {
 			c.hits, err = r.preferTime(&c, depth)
@@ -179,9 +187,15 @@ func (r *Ranking) inRounds(want int) (hits []Scored, all bool, err error) {
 		}
 		hits = slices.Grow(hits, len(kept))
 		for _, hit := range kept {
-			hit.Score -= lower
+			r.boost(&hit, snippet.BoostLaterRound, hit.Score-lower)
 			hits = append(hits, hit)
 		}
+		for _, hit := range hits[:len(hits)-len(kept)] {
+			if e := earlier[hit.Number]; e != nil {
+				r.explained[hit.Number] = e
+			}
+		}
+		earlier = r.explained
 		if c.last || len(hits) >= want {
 			all = all && c.last && len(hits) <= want // First cuts off the rest
 			hits, err = r.First(hits, want)
@@ -249,9 +263,11 @@ func (r *Ranking) round(depth int) (c round, err error) {
 	if len(match) > 0 && !allMatch {
 		floor = match[len(match)-1].Score
 	}
-	byText := Side{Best: match, Score: r.TextScore}
+	byText := Side{Best: match, Score: r.TextScore, Points: r.newPoints()}
 	byText.weighText(floor, facts.Highest, facts.Snippets)
-	c.hits = Fuse(r.Search.Fusion, byText, r.vectorSide(near, r.Similarity), *r.Search.Alpha)
+	byVector := r.vectorSide(near, r.Similarity)
+	c.hits = Fuse(r.Search.Fusion, byText, byVector, *r.Search.Alpha)
+	r.explainSides(c.hits, byText, byVector)
 	if r.Understanding.twoVectors {
 		if c.hits, err = r.fuseFacts(c.hits, byText, whole); err != nil {
 			return c, err
@@ -279,7 +295,7 @@ func (r *Ranking) fusesRelative() bool {
 
 // vectorSide returns the side of a fusion for the hits by vector.
 func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, bool)) Side {
-	side := Side{Best: best, Score: score}
+	side := Side{Best: best, Score: score, Points: r.newPoints()}
 	facts := r.Facts()
 	distance := r.distance()
 	side.weighVector(distance, float64(facts.Embedded)/float64(facts.Snippets))
@@ -291,17 +307,17 @@ func (r *Ranking) vectorSide(best []Scored, score func(number uint64) (float64, 
 	return side
 }
 
-// oneADocument keeps the first hit of each document.
-func (r *Ranking) oneADocument(hits []Scored) ([]Scored, error) {
-	seen := map[string]bool{}
+// byDocument drops the hits of the document Without, and with OneADocument all but the first hit of each other.
+func (r *Ranking) byDocument(hits []Scored) ([]Scored, error) {
+	dropped := map[string]bool{}
 	var kept []Scored
 	for _, hit := range hits {
 		id, err := r.Document(hit)
 		if err != nil {
 			return nil, err
 		}
-		if !seen[id] {
-			seen[id] = true
+		if !dropped[id] && snippet.Key(id) != r.Search.Without {
+			dropped[id] = r.Search.OneADocument
 			kept = append(kept, hit)
 		}
 	}

@@ -131,7 +131,26 @@ func (s fakeSource) created(p snippet.Period) (firstMs, lastMs *int64, err error
 }
 
 // search returns the contents of the first hits, and what was understood. q gets a vector unless it has one.
+// It also checks that the same search with Explain accounts for every score.
 func (s fakeSource) search(t *testing.T, q snippet.Search, want int) (contents []string, _ snippet.Understood) {
+	t.Helper()
+	hits, understood := s.rank(t, q, want)
+	q.Explain = true
+	explained, _ := s.rank(t, q, want)
+	same := func(a, b snippet.Hit) bool {
+		return a.Content == b.Content && a.Score == b.Score && a.Explanation == nil
+	}
+	if !slices.EqualFunc(hits, explained, same) {
+		t.Errorf("%+v: Explain has changed the hits", q)
+	}
+	for _, hit := range explained {
+		wantExplained(t, hit)
+		contents = append(contents, hit.Content)
+	}
+	return contents, understood
+}
+
+func (s fakeSource) rank(t *testing.T, q snippet.Search, want int) (page []snippet.Hit, _ snippet.Understood) {
 	t.Helper()
 	if q.Vector == nil {
 		q.Vector = snippet.VectorOf([]float32{1})
@@ -162,9 +181,13 @@ func (s fakeSource) search(t *testing.T, q snippet.Search, want int) (contents [
 		t.Fatal(err)
 	}
 	for _, hit := range hits[:min(want, len(hits))] {
-		contents = append(contents, s[hit.Number].content)
+		page = append(page, snippet.Hit{Content: s[hit.Number].content, Score: hit.Score})
 	}
-	return contents, r.Understanding.Understood
+	r.Explain(page, hits)
+	if !q.Explain && r.explained != nil {
+		t.Error("the ranking has made explanations that nobody wants")
+	}
+	return page, r.Understanding.Understood
 }
 
 // wantFirst checks with which hits the result of a search begins.

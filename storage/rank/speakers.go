@@ -2,6 +2,8 @@ package rank
 
 import (
 	"math"
+
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // otherSpeakerWeight is the factor for the turns of others if the query names one speaker, who has nearly always said
@@ -19,8 +21,9 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 	}
 	if !r.Search.PrefersTime() && !r.fusesRelative() {
 		// The relative fusion and preferTime square their scores. Do the same, so that the demotion is equally strong.
-		for i := range hits {
-			hits[i].Score *= hits[i].Score
+		for i, hit := range hits {
+			hits[i].Score *= hit.Score
+			r.explainScale(hit.Number, hit.Score, hits[i].Score)
 		}
 	}
 	stated, err := r.statementScores(hits, statements)
@@ -33,7 +36,7 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 	for i, hit := range hits {
 		if kept >= want && hit.Score < lowestKept {
 			// It can't be among the wanted hits, whoever said it. So it is demoted without a read.
-			hits[i].Score *= otherSpeakerWeight
+			r.boost(&hits[i], snippet.BoostOtherSpeaker, hit.Score*otherSpeakerWeight)
 			continue
 		}
 		traits, err := r.Traits(hit)
@@ -58,12 +61,12 @@ func (r *Ranking) preferSpeaker(hits []Scored, statements map[uint64]bool, want 
 				lowestKept = hit.Score
 			}
 		case isStatement:
-			hits[i].Score = score
+			r.boost(&hits[i], snippet.BoostOtherSpeaker, score)
 		default:
-			hits[i].Score *= otherSpeakerWeight
+			r.boost(&hits[i], snippet.BoostOtherSpeaker, hit.Score*otherSpeakerWeight)
 		}
 	}
-	scaleToOne(hits)
+	r.scaleToOne(hits)
 	sortHits(hits)
 	return nil
 }
@@ -128,20 +131,23 @@ func (r *Ranking) fuseFacts(hits []Scored, byText Side, whole []Scored) ([]Score
 			facts[hit.Number] = true
 		}
 	}
+	r.explainSides(merged, byText, byWhole)
 	for _, hit := range hits {
+		if facts[hit.Number] {
+			continue
+		}
 		traits, err := r.Traits(hit)
 		if err != nil {
 			return nil, err
 		}
-		if !traits.IsTurn() {
-			hit.Score = 0 // if only the first vector has found this fact, it stays a candidate, but comes last
+		if !traits.IsTurn() { // only the first vector has found this fact, so it stays a candidate, but comes last
+			r.explainScale(hit.Number, hit.Score, 0)
+			hit.Score = 0
 		}
-		if !facts[hit.Number] {
-			merged = append(merged, hit)
-		}
+		merged = append(merged, hit)
 	}
 	if r.fusesRelative() {
-		scaleToOne(merged)
+		r.scaleToOne(merged)
 	}
 	sortHits(merged)
 	return merged, nil

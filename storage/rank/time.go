@@ -123,7 +123,7 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		return nil, err
 	}
 	if r.Search.Mode == snippet.Hybrid {
-		scaleToOne(hits[:fused])
+		r.scaleToOne(hits[:fused])
 	}
 	for i := range hits {
 		score := hits[i].Score
@@ -135,11 +135,13 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		case r.Search.Fusion != snippet.Relative:
 			score *= score // as the relative fusion does
 		}
+		r.explainScale(hits[i].Number, hits[i].Score, score)
+		hits[i].Score = score
 		// Fusion spreads its scores from 0 to 1 even if all candidates match almost equally well. So the boost applies
 		// to the closeness if that is higher.
-		hits[i].Score = score + float64((boosts[i]/least-1)*(max(score, closeness[i])+floor))
+		r.boost(&hits[i], snippet.BoostTime, score+float64((boosts[i]/least-1)*(max(score, closeness[i])+floor)))
 	}
-	scaleToOne(hits)
+	r.scaleToOne(hits)
 	sortHits(hits)
 	return hits, nil
 }

@@ -258,6 +258,7 @@ func (x *searcher) run() (*snippet.SearchResult, error) {
 	if result.Hits, err = x.readHits(page); err != nil {
 		return nil, err
 	}
+	ranking.Explain(result.Hits, page)
 	if len(x.knownOwners) == 1 {
 		// Prefetching runs under this owner's permit, so other owners don't pay for it. An error is ignored, because
 		// the result is already complete.

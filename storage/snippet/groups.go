@@ -2,6 +2,7 @@ package snippet
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -9,6 +10,9 @@ import (
 
 // MaxGroups bounds the distinct values in a count by a field.
 const MaxGroups = 1_000
+
+// GroupByOwner takes the place of a metadata field in a count by the documents' owners.
+const GroupByOwner = "\x00owner"
 
 const (
 	// maxPartitionBytes bounds the memory of the groups of one Partition. That is about 50,000 short values.
@@ -56,15 +60,18 @@ type Group struct {
 	last int
 }
 
-// Add counts a document with this canonical metadata. If field is not empty, the document also counts in the groups of
-// its values of that field.
-func (c *Count) Add(metadata []byte, field string) {
+// Add counts a document. If field is not empty, the document also counts in the groups of its values of that field.
+func (c *Count) Add(d *Document, field string) {
 	c.Documents++
-	if field == "" {
+	switch field {
+	case "":
+		return
+	case GroupByOwner:
+		c.Increment(c.GroupOfOwner(d.Owner))
 		return
 	}
 	// The function returns false to visit all values at the path.
-	newPath(field).each(metadata, func(raw []byte) bool {
+	newPath(field).each(d.Metadata, func(raw []byte) bool {
 		if raw[0] != '[' {
 			c.Increment(c.group(canonicalValue(raw)))
 			return false
@@ -90,6 +97,15 @@ func (c *Count) GroupOf(t Term) (g *Group, ok bool) {
 		return nil, false
 	}
 	return c.group(t.value()), true
+}
+
+// GroupOfOwner returns the group of an owner. It is nil for no owner, and for one in another partition.
+func (c *Count) GroupOfOwner(o Owner) *Group {
+	if o.IsZero() {
+		return nil
+	}
+	value, _ := json.Marshal(map[string]string{"id": o.ID, "type": o.Type}) // texts always encode
+	return c.group(canonicalValue(value))
 }
 
 // Increment counts the current document in a group, unless it is counted there already or the group is nil.

@@ -97,6 +97,8 @@ type Search struct {
 	Filter *Filter
 	// IDs limits the search to these documents. Empty means all.
 	IDs []string
+	// Without, unless it is empty, is the document whose hits are dropped: the example of a search by example.
+	Without Key
 	// UpdatedSince and UpdatedBefore keep documents by the time of their last change, like those of
 	// ListQuery.
 	UpdatedSince, UpdatedBefore *int64
@@ -136,6 +138,8 @@ type Search struct {
 	Approximate, Exact bool
 	WithEmbeddings     bool
 	Highlight          bool
+	// Explain asks for Hit.Explanation. Like Without, it concerns only the node that ranks, and is sent to no other.
+	Explain bool
 	// Neighbors is how many snippets on each side of a hit are returned with it.
 	Neighbors int
 	// Partial lets a search of several shards leave out those that are unavailable.
@@ -177,7 +181,8 @@ type Hit struct {
 	// TitleMatched means that the document's title contains a term of the query.
 	TitleMatched bool
 	Highlights   []string
-	Place        Place `json:",omitzero"`
+	Place        Place        `json:",omitzero"`
+	Explanation  *Explanation `json:",omitempty"`
 	// Before and After are the snippets that Search.Neighbors asks for, in the document's order.
 	Before, After []Neighbor `json:",omitempty"`
 }

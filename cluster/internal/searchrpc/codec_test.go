@@ -204,6 +204,8 @@ func walkFields(t *testing.T, v reflect.Value, path string, visit func(path stri
 	case path == ".Hits.List": // rank.Scored.List never leaves the code that sets it
 	case path == ".Query.Search.Partial", path == ".Result.MissingShards": // only the coordinator uses them
 	case path == ".Query.Search.VectorByEmbedder": // likewise
+	case path == ".Query.Search.Explain", path == ".Query.Search.Without", strings.HasSuffix(path, ".Explanation"):
+		// With these, the coordinator ranks: see searchOnce in package shards.
 	case v.Type() == reflect.TypeFor[snippet.Origin](): // only lists use it
 	case v.Type() == reflect.TypeFor[snippet.ChangeKey](): // only the shard's own change feed uses it
 	case path == ".Query.Search.Rerank", strings.HasSuffix(path, ".RerankScore"): // the API reranks the merged hits

@@ -40,7 +40,7 @@ func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.L
 			return nil, false, err
 		}
 		for i := range page.Documents {
-			count.Add(page.Documents[i].Metadata, field)
+			count.Add(&page.Documents[i], field)
 			if count.TooManyGroups() {
 				return count, false, nil
 			}

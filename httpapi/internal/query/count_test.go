@@ -22,7 +22,7 @@ func (s slowCounter) Count(ctx context.Context, _ uint32, q snippet.ListQuery, f
 	count := &snippet.Count{Partition: q.Partition}
 	for _, metadata := range s.metadata {
 		if !count.TooManyGroups() {
-			count.Add(metadata, field)
+			count.Add(&snippet.Document{Metadata: metadata}, field)
 		}
 	}
 	return count, ctx.Err()

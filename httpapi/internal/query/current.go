@@ -124,7 +124,9 @@ func (s *Searcher) findPastFormer(ctx context.Context, p prepared, q snippet.Sea
 			continue
 		}
 		if len(first) > 0 && q.Diversity == 0 { // hits are ordered by score
-			hit.Score = min(hit.Score, first[len(first)-1].Score)
+			score := min(hit.Score, first[len(first)-1].Score)
+			hit.Explanation.Boost(snippet.BoostFormerVersions, hit.Score, score)
+			hit.Score = score
 		}
 		found.Hits = append(found.Hits, hit)
 	}

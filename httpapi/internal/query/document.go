@@ -1,6 +1,7 @@
 package query
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
@@ -29,6 +30,8 @@ type Lookup struct {
 	Owner snippet.Owner
 	// NowMs is the time against which the expiry of documents is checked.
 	NowMs int64
+	// OwnerFields are the request's fields for Owner, unless they are the usual parameters.
+	OwnerFields string
 }
 
 // Key returns the key of the document that the request means by an id.
@@ -56,7 +59,8 @@ func (l Lookup) Document(v View, coll *snippet.Collection, id string) (*snippet.
 	if err == nil && l.Missing(doc) {
 		hint := ""
 		if coll.IDsPerOwner && key.Owner().IsZero() {
-			hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
+			hint = "; its ids are per owner, so name the document's owner with " +
+				cmp.Or(l.OwnerFields, "owner_type and owner_id")
 		}
 		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
 			key, coll.Name, hint)

@@ -20,7 +20,7 @@ import (
 var builtInFields = map[string]string{
 	"id":         "for a document's own id, use ids or order",
 	"title":      "for a document's own title, list the documents and use their ids",
-	"owner":      "for a document's own owner, use owner_type and owner_id",
+	"owner":      "for a document's own owner, use owner_type and owner_id, or count with by_owner",
 	"metadata":   `name a field without "metadata."`,
 	"created_at": "for a document's own time, use created_since, created_before or order",
 	"updated_at": "for a document's own time, use updated_since, updated_before or order",

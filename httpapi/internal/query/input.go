@@ -28,6 +28,7 @@ func NewSearch(in *wire.SearchInput) (*snippet.Search, error) {
 		Exact:          in.Exact,
 		WithEmbeddings: in.WithEmbeddings || in.EmbeddingsBase64,
 		Highlight:      in.Highlight,
+		Explain:        in.Explain,
 		Neighbors:      in.Neighbors,
 		Partial:        in.Partial,
 		UserTime:       in.Now,

@@ -125,33 +125,33 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	case err != nil:
 		return fmt.Errorf("the reranker failed: %w", err)
 	}
-	mixScores(readable, logits)
-	for i, rank := range ranks {
-		hits[rank] = readable[i]
+	for i, from := range mixedOrder(readable, logits) {
+		// The first scores stay at their ranks, so that scores keep their scale, and still fall from page to page.
+		hit := readable[from]
+		hit.Explanation.Boost(snippet.BoostReranker, hit.Score, readable[i].Score)
+		hit.Score = readable[i].Score
+		hit.RerankScore = new(1 / (1 + math.Exp(-float64(logits[from])))) // the sigmoid maps the logit to 0..1
+		hits[ranks[i]] = hit
 	}
 	return nil
 }
 
-// mixScores sorts hits by a mix of their logits and their first scores. The first scores stay at their ranks, so that
-// scores keep their scale, and still fall from one page to the next.
-func mixScores(hits []snippet.Hit, logits []float32) {
-	scores := make([]float64, len(hits))
-	for i := range hits {
-		h := &hits[i]
-		logit := float64(logits[i])
-		scores[i] = h.Score
+// mixedOrder returns the indexes of sorted hits, in the order of a mix of their logits and their first scores.
+func mixedOrder(hits []snippet.Hit, logits []float32) []int {
+	mix := func(i int) float64 {
 		ratio := 1.0
-		if best := scores[0]; best > 0 {
-			ratio = max(h.Score/best, minScoreRatio)
+		if best := hits[0].Score; best > 0 {
+			ratio = max(hits[i].Score/best, minScoreRatio)
 		}
-		// Score holds the mix only for the sort. The conversion prevents a fused multiply-add, which rounds differently.
-		h.Score = logit + float64(firstStageWeight*math.Log(ratio))
-		h.RerankScore = new(1 / (1 + math.Exp(-logit))) // the sigmoid maps the logit to 0..1
+		// The conversion prevents a fused multiply-add, which rounds differently.
+		return float64(logits[i]) + float64(firstStageWeight*math.Log(ratio))
 	}
-	slices.SortStableFunc(hits, func(a, b snippet.Hit) int { return cmp.Compare(b.Score, a.Score) })
-	for i := range hits {
-		hits[i].Score = scores[i]
+	order := make([]int, len(hits))
+	for i := range order {
+		order[i] = i
 	}
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(mix(b), mix(a)) })
+	return order
 }
 
 // textOf returns a hit as a model reads it: after the title of its document and the previous turn, if it has these.

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -53,6 +54,8 @@ type Request struct {
 	Consistency contract.Consistency
 	// Versions keep the former versions of facts out of the hits. With nil, they are found like any document.
 	Versions Versions
+	// Like, if not nil, makes it a search by example.
+	Like *wire.Example
 }
 
 // Result is what a search has found.
@@ -71,10 +74,15 @@ func (s *Searcher) Search(ctx context.Context, r Request, q *snippet.Search) (Re
 		// An application searches for one of its users, so the search waits in the node's queues as that owner.
 		ctx = fair.WithOwner(ctx, fair.DocumentOwner(q.Owners[0].Type, q.Owners[0].ID))
 	}
+	q.NowMs = s.Now().UnixMilli()
+	if r.Like != nil {
+		if err := s.searchLike(ctx, r, q); err != nil {
+			return Result{}, err
+		}
+	}
 	if err := validate(r.Scope, q); err != nil {
 		return Result{}, err
 	}
-	q.NowMs = s.Now().UnixMilli()
 	asked := *q
 	result, err := s.attempt(ctx, r, q, true)
 	if err == errSwitched {
@@ -117,7 +125,7 @@ func (s *Searcher) attempt(ctx context.Context, r Request, q *snippet.Search, ma
 	if reranked {
 		s.rerank(ctx, r, q, result.Found)
 	}
-	return result, nil
+	return result, explainWords(coll, q, result.Found)
 }
 
 // prepared is a normalized search whose text has been embedded, if that was needed and possible.

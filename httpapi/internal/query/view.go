@@ -7,6 +7,7 @@
 //   - input.go: NewSearch turns the body of a search into a snippet.Search.
 //   - search.go: Searcher.Search has the steps of a search in order. speakers.go makes the query's vector, and
 //     unreadable.go handles texts that the model can't read. rerank.go and turns.go rerank the hits.
+//   - example.go: the query of a search by example. explain.go: the words that a hit has matched.
 //   - current.go: hits without the former versions of facts.
 //   - othermodel.go: the fallback to a text search if the stored vectors are from another model.
 //   - embed.go: vectors of texts, for Julep's API.

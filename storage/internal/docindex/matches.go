@@ -273,6 +273,16 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 	name, indexed := snippet.TermField(field)
 	f, exists := s.field(name)
 	bulky := s.bulkyTerms(name)
+	groupOf := func(t uint32) (*snippet.Group, bool) { return count.GroupOf(s.value(t)) }
+	if field == snippet.GroupByOwner {
+		f.id = ownerField
+		exists = true
+		bulky = nil
+		groupOf = func(t uint32) (*snippet.Group, bool) {
+			owner, _, _ := snippet.CutOwner(s.value(t))
+			return count.GroupOfOwner(owner), true
+		}
+	}
 	// A field may be in documents although the index doesn't know it, if its path is too long or in a bulky value.
 	inNoDocument := indexed && !exists && len(bulky) == 0
 	if field == "" || inNoDocument {
@@ -296,7 +306,7 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 			}
 			g, seen := groups[t]
 			if !seen {
-				g, known = count.GroupOf(s.value(t))
+				g, known = groupOf(t)
 				if g != nil { // don't cache the terms of other partitions, or the map would have no bound
 					groups[t] = g
 				}

@@ -188,13 +188,14 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 	ctx, selector := t.Context(), g.selector()
 	matches := func(id string) (bool, error) { return selector.Matches(ctx, new(st.documents[id].Document)) }
 	field := strings.ReplaceAll(pick(g, names...), `\`, "")
+	groupBy := pick(g, field, field, snippet.GroupByOwner)
 	var want []stored
 	var wantNumbers []uint64
 	wantCount := &snippet.Count{}
 	for id, d := range st.documents {
 		if ok, _ := matches(id); ok {
 			want, wantNumbers = append(want, d), append(wantNumbers, d.numbers...)
-			wantCount.Add(d.Metadata, field)
+			wantCount.Add(&d.Document, groupBy)
 		}
 	}
 	slices.Sort(wantNumbers)
@@ -211,13 +212,13 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 			wantNumbers)
 	}
 
-	count, unknown, err := m.Count(ctx, field, nil, math.MaxInt)
+	count, unknown, err := m.Count(ctx, groupBy, nil, math.MaxInt)
 	must(t, err)
 	for _, id := range unknown {
-		count.Add(st.documents[id].Metadata, field)
+		count.Add(new(st.documents[id].Document), groupBy)
 	}
 	if count.Documents != len(want) || !reflect.DeepEqual(count.Groups(), wantCount.Groups()) {
-		t.Fatalf("%+v by %s: the groups are %v, want %v", selector, field, count.Groups(), wantCount.Groups())
+		t.Fatalf("%+v by %s: the groups are %v, want %v", selector, groupBy, count.Groups(), wantCount.Groups())
 	}
 
 	compareFieldPages(t, s, st, selector, snippet.ByField(field, g.IntN(2) == 0), 100)

@@ -138,6 +138,7 @@ func makeGoCalls(t *testing.T, endpoint string) {
 		}
 		ok(cl.ListDocuments(ctx, c, client.ListQuery{Filter: f, OrderBy: "n"}))
 		ok(cl.CountMostFrequent(ctx, c, f, "n", 1))
+		ok(cl.CountByOwner(ctx, c, f, 1))
 		export := client.ExportQuery{Filter: f, After: "a", AfterOwner: ana, Partial: true, WithSavedAt: true}
 		ok(cl.Export(ctx, c, io.Discard, export))
 		ok(cl.PatchMatching(ctx, c, f, wire.MetadataPatch{Metadata: []byte(`{"n":1}`)}))

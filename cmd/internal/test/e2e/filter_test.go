@@ -473,7 +473,7 @@ func (m *filterModel) checkCount(s selection, documents []*modelDocument) {
 	}
 	var count snippet.Count
 	for _, d := range documents {
-		count.Add(d.metadata, field)
+		count.Add(&snippet.Document{Metadata: d.metadata}, field)
 	}
 	want := wire.CountResult{Documents: len(documents), Exact: true}
 	for _, g := range count.Groups() {

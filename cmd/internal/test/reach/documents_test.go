@@ -19,7 +19,7 @@ import (
 // whatever the result's format. Looking for ids wouldn't work, because a response may repeat ids that weren't found.
 var (
 	marker = regexp.MustCompile(`secret of (\w+)`)
-	count  = regexp.MustCompile(`(?:^|"documents": ?|documents=)(\d+)`)
+	count  = regexp.MustCompile(`(?:^|"documents": ?|documents=|'\), )(\d+)`)
 )
 
 func documentsIn(output string) (ids []string) {
@@ -33,6 +33,9 @@ func documentsIn(output string) (ids []string) {
 // countIn returns the count in a call's output. The output is either a plain number, or has fields named "documents",
 // which are added up.
 func countIn(output string) (sum int) {
+	if _, groups, ok := strings.Cut(output, `"groups"`); ok { // they follow their total
+		output = groups
+	}
 	for _, match := range count.FindAllStringSubmatch(output, -1) {
 		n, _ := strconv.Atoi(match[1]) // can't fail, because the pattern matches only digits
 		sum += n

@@ -25,6 +25,7 @@ var goArguments = map[string][]any{
 	"Changes":             {client.FeedOptions{}},
 	"CountDocuments":      {client.Filter{}, ""},
 	"CountMostFrequent":   {client.Filter{}, "marker", 10},
+	"CountByOwner":        {client.Filter{}, 0},
 	"ListUsage":           {client.UsageQuery{}},
 	"GetDocument":         {target},
 	"ListSnippets":        {target, 0, ""},

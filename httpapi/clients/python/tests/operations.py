@@ -27,5 +27,6 @@ times: dict[str, Any] = {"created_since": now, "created_before": now, "updated_s
 for where in ({"n": "short"}, {"n": "too long for a URL" * 500}):
     notes.page(where, order_by="n", **times)
     notes.count_by("n", where, limit=1, **times)
+    notes.count_by_owner(where, limit=1, **times)
     notes.update_many(where, metadata={"n": 1}, **times)
     notes.delete(where=where, **times)

@@ -17,6 +17,7 @@ from snipdb._http import Connections
 # Don't add a dataclass field to a released class, because that changes the results of asdict and astuple. Add a plain
 # attribute instead, as Hit does for its timestamps.
 RELEASED = {
+    "Boost": "name factor points",
     "Change": "id owner deleted document cursor reset",
     "CollectionInfo": (
         "name embedder analyzer metric dimension approximate alpha rerank documents snippets embedded embedding "
@@ -26,6 +27,8 @@ RELEASED = {
     "Document": (
         "id texts title metadata owner vectors embedded revision created_at updated_at expires_at original_times"
     ),
+    "Evidence": "rank score points words",
+    "Explanation": "text vector boosts",
     "Fact": (
         "id text title metadata owner index snippet_count created_at updated_at expires_at relevance matched_id "
         "replaced_by current_id saved_at"
@@ -104,7 +107,7 @@ def test_a_result_is_complete_as_json_and_when_printed(notes: Any, call: str, ke
     assert (sent[key], sent["warning"], sent["corrections"]) == ([found[0].to_dict()], "", [])
     expected = {
         "slide": 3,
-        "before": [{"text": slides[0], "index": 0, "page": None, "slide": 1}],
+        "before": [{"text": slides[0], "index": 0, "page": None, "slide": 1, "line": None}],
         "after": [],
         "created_at": doc.created_at.isoformat(),
         "owner": {"type": "user", "id": "ana"},

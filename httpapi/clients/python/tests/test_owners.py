@@ -69,7 +69,7 @@ def test_writes_of_several_requests_keep_to_the_owner(db: Any, name: str) -> Non
 CONDITIONS = {
     "search": ("owners", "ids"),
     "recall": ("owners", "ids"),
-    **dict.fromkeys(("list", "page", "count", "count_by"), ("owner", "owners")),
+    **dict.fromkeys(("list", "page", "count", "count_by", "count_by_owner"), ("owner", "owners")),
     **dict.fromkeys(("put", "put_file", "put_folder"), ("owner",)),
     **dict.fromkeys(("get", "forget"), ("ids",)),
     "delete": ("ids", "where", "owner", "created_since", "created_before", "updated_since", "updated_before"),
@@ -83,6 +83,21 @@ REQUIRED: dict[str, dict[str, object]] = {
     "delete": {"where": {"n": 1}},
     "update_many": {"where": {"n": 1}, "metadata": {"n": 2}},
 }
+
+
+def test_examples_explanations_and_counts_by_owner(db: Any, name: str) -> None:
+    everybody = db.collection(name, ids="per_owner", embedder="")
+    for owner, id in ((A1, "x"), (A1, "y"), (A2, "x")):
+        everybody.put(id, "green tea", owner=owner, metadata={"id": id})
+    [hit] = everybody.for_owner(A1).search(like="x", explain=True)
+    assert (hit.id, hit.explain.text.words, hit.explain.text.points) == ("y", ["green", "tea"], hit.score)
+    assert [hit.owner for hit in everybody.for_owner(A1).search(like="y", owners=[A2])] == [A2]
+    forced = everybody.for_owner(A1, force_owner=True)
+    with pytest.raises(ValueError, match="force_owner"):
+        forced.search(like={"id": "x", "owner": A2})
+    assert len(everybody.search(like={"id": "x", "owner": A2, "index": 0})) == 2
+    assert everybody.count_by_owner() == [(A1, 2), (A2, 1)]
+    assert everybody.count_by_owner({"id": "y"}) == [(A1, 1)]
 
 
 def test_all_calls_with_owners_or_ids_are_listed() -> None:

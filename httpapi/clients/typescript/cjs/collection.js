@@ -171,17 +171,21 @@ class Collection {
     }
     async count(options, misplaced) {
         (0, options_js_1.refuseMisplaced)("count", misplaced);
-        return ((await this.#count(undefined, this.#accepted("count", options))).documents);
+        return ((await this.#count({}, this.#accepted("count", options))).documents);
     }
     async countBy(field, options) {
-        return (await this.#count(field, this.#accepted("countBy", options))).groups ?? [];
+        return (await this.#count({ group_by: field }, this.#accepted("countBy", options))).groups ?? [];
     }
-    async #count(field, { limit, owners, ...options } = {}) {
+    async countByOwner(options, misplaced) {
+        (0, options_js_1.refuseMisplaced)("countByOwner", misplaced);
+        return (await this.#count({ by_owner: "true" }, this.#accepted("countByOwner", options))).groups ?? [];
+    }
+    async #count(grouping, { limit, owners, ...options } = {}) {
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(options);
         const query = (0, conditions_js_1.queryOf)({ ...conditions, owners }, this.#scope.owner);
-        if (field !== undefined)
-            query.set("group_by", field);
-        if (field !== undefined && limit !== undefined)
+        for (const [name, value] of Object.entries(grouping))
+            query.set(name, value);
+        if (limit !== undefined)
             query.set("limit", String(limit));
         const { body } = await this.#scope.call({ ...(0, conditions_js_1.selectingRead)("/count", query), ...call });
         if (body.exact)
@@ -310,14 +314,16 @@ class Collection {
         return stored;
     }
     async search(query, options) {
-        const given = this.#accepted("search", options);
-        const { owners, vector, vectors, neighbors, timeout, signal, consistency, ...others } = given;
+        const byExample = isExample(query);
+        const given = this.#accepted("search", byExample ? { ...query, ...options } : options);
+        const { owners, like, vector, vectors, neighbors, timeout, signal, consistency, ...others } = given;
         const call = { timeout, signal };
         await this.#scope.settings.prepare();
-        const numbers = typeof query === "string" ? vector : query;
+        const numbers = typeof query === "string" || byExample ? vector : query;
         const body = {
             text: typeof query === "string" ? query : undefined,
             vector_base64: numbers && (0, vectors_js_1.encodeVector)(numbers),
+            like: like === undefined ? undefined : (0, conditions_js_1.exampleOf)(like, this.#scope),
             with_embeddings: vectors,
             embeddings_base64: vectors,
             neighbors,
@@ -327,8 +333,7 @@ class Collection {
         const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
         const { hits, exact = true, warning, unembedded = 0 } = reply.body;
         const { corrections = [], missing_shards: missingShards = [] } = reply.body;
-        const { speakers = [], around } = reply.body.understood ?? {};
-        const understood = { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
+        const understood = (0, conditions_js_1.understoodOf)(reply.body.understood);
         const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
         const found = hits.map(documents_js_1.fromJSON);
         if (neighbors)
@@ -371,6 +376,7 @@ class Collection {
     }
 }
 exports.Collection = Collection;
+const isExample = (query) => "like" in Object(query);
 function completeNeighbors(results) {
     for (const result of results) {
         result.before ??= [];

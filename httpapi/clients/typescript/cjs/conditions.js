@@ -7,6 +7,8 @@ exports.confined = confined;
 exports.queryOf = queryOf;
 exports.selectingRead = selectingRead;
 exports.rankingBody = rankingBody;
+exports.exampleOf = exampleOf;
+exports.understoodOf = understoodOf;
 exports.localizeTimes = localizeTimes;
 const documents_js_1 = require("./documents.js");
 const values_js_1 = require("./values.js");
@@ -70,6 +72,15 @@ function rankingBody({ where, ids, recency, now, ...others }) {
         now: nowOf(now),
         ...(0, documents_js_1.toJSON)(others),
     };
+}
+function exampleOf(like, target) {
+    const { id, owner, index } = like && typeof like === "object" ? like : { id: like };
+    if (target.forceOwner)
+        confined({ owner }, target);
+    return { id: (0, values_js_1.idOf)(id), owner: (0, documents_js_1.ownerOf)(owner) ?? target.owner, index };
+}
+function understoodOf({ speakers = [], around } = {}) {
+    return { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
 }
 function localizeTimes(results, now) {
     if (!now || now.endsWith("Z"))

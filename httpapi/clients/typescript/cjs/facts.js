@@ -33,7 +33,9 @@ function recallBody({ owner, owners, tags, ...others }, own) {
         ...(0, conditions_js_1.rankingBody)(others),
     };
 }
-function factsOf({ facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] }) {
-    const about = Object.entries({ more, nextCursor, warning, unembedded, corrections });
+function factsOf(json) {
+    const { facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] } = json;
+    const understood = (0, conditions_js_1.understoodOf)(json["understood"]);
+    const about = Object.entries({ more, nextCursor, warning, unembedded, corrections, understood });
     return Object.defineProperties(facts.map(factOf), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

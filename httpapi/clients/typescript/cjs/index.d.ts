@@ -195,6 +195,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
    */
   search(query: string | Vector, options?: SearchOptions<Meta>): Promise<Hits<Meta>>;
 
+  /** Finds the texts that are similar to a document, which is itself left out. */
+  search(options: ExampleOptions<Meta>): Promise<Hits<Meta>>;
+
   /**
    * Stores a fact unless it is already stored. The result lists similar facts, which may now be outdated. To undo a
    * wrong replacement, remember the replaced text again.
@@ -250,6 +253,9 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
     field: string,
     options?: CountOptions<Meta> & { limit?: number },
   ): Promise<{ value: unknown; documents: number }[]>;
+
+  /** Like `countBy`, for the documents' owners. Documents without an owner are left out. */
+  countByOwner(options?: CountOptions<Meta> & { limit?: number }): Promise<{ value: Owner; documents: number }[]>;
 
   /** Returns what the owner stores, as quotas count it. Without an owner: the sum of `usageByOwner`. */
   usage(options?: ReadOptions): Promise<Usage>;
@@ -402,6 +408,8 @@ export interface Place {
   page?: number;
   /** The slide in a presentation. */
   slide?: number;
+  /** The line at which the text begins, counted from 1. */
+  line?: number;
 }
 
 /** A text near a hit, in the same document. */
@@ -424,6 +432,10 @@ export interface Hit<Meta extends object = Record<string, unknown>> extends Plac
   /** The similarity of the vectors, by the collection's metric. */
   similarity?: number;
   textScore?: number;
+  /** The reranker's score, from 0 to 1, if the hit was reranked. */
+  rerankScore?: number;
+  /** With the option `explain`. */
+  explain?: Explanation;
   titleMatched?: boolean;
   /** HTML, with the words of the query in `<em>`. With the option `highlight`. */
   highlights?: string[];
@@ -440,6 +452,31 @@ export interface Hit<Meta extends object = Record<string, unknown>> extends Plac
   revision: number;
   /** With the option `vectors`. */
   vector?: Float32Array;
+}
+
+/** How a hit came by its score, which is the sum of all these points. */
+export interface Explanation {
+  text?: Evidence;
+  vector?: Evidence;
+  boosts?: Boost[];
+}
+
+/** What one side of a search, its words or its vector, says for a hit. */
+export interface Evidence {
+  /** The hit's place by this side alone, from 1. Absent if the hit is not among the side's candidates. */
+  rank?: number;
+  score?: number;
+  points: number;
+  /** The words of the title and the text that match the query. */
+  words?: string[];
+}
+
+/** A step of the ranking that has raised or lowered a hit's score. */
+export interface Boost {
+  name: string;
+  /** The ratio of the scores after and before the step, if both are above 0. */
+  factor?: number;
+  points: number;
 }
 
 export interface Hits<Meta extends object = Record<string, unknown>> extends Array<Hit<Meta>> {
@@ -531,6 +568,8 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
   /** The position of this text among the document's texts. */
   index: number;
   snippetCount: number;
+  /** `remember` has stored the text, so the document's texts join without a separator. */
+  verbatim?: boolean;
   createdAt: Date;
   updatedAt: Date;
   expiresAt?: Date;
@@ -553,7 +592,7 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
 
 export interface Facts<Meta extends object = Record<string, unknown>>
   extends Array<Fact<Meta>>,
-    Pick<Hits<Meta>, "warning" | "unembedded" | "corrections"> {
+    Pick<Hits<Meta>, "warning" | "unembedded" | "corrections" | "understood"> {
   /** True if there are more facts. Continue a listing with `nextCursor`. For a question, raise the limit. */
   readonly more: boolean;
   readonly nextCursor?: string;
@@ -806,12 +845,19 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   /** Returns what the other shards have if one doesn't respond. */
   partial?: boolean;
   highlight?: boolean;
+  /** Has each hit say how it came by its score. */
+  explain?: boolean;
   /** Returns this many texts before and after each hit, up to 10. */
   neighbors?: number;
   /** Allows the search to miss about one in a hundred of the ten nearest vectors: faster in large collections. */
   approximate?: boolean;
   /** Compares all vectors, even if the collection allows approximate searches. */
   exact?: boolean;
+}
+
+export interface ExampleOptions<Meta extends object = Record<string, unknown>> extends SearchOptions<Meta> {
+  /** A document, or with `index` one of its texts. A hit will do. */
+  like: ID | { id: ID; owner?: OwnerInput | undefined; index?: number };
 }
 
 /** A filter on metadata. A dot in a name reaches into an object. */

@@ -1,9 +1,9 @@
 // Converts the conditions of a call (filter, owners and times) to request parameters. An empty list isn't dropped,
 // which would select every document. It is sent, and the node refuses it.
 import { filterOf, isSameOwner, ownerOf, toJSON } from "./documents.js";
-import { idsOf, isList } from "./values.js";
+import { idOf, idsOf, isList } from "./values.js";
 
-/** @import { FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
+/** @import { ExampleOptions, FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
 /** @import { Target } from "./documents.js" */
 
 // A time in RFC 3339. Temporal's ZonedDateTime writes the name of its zone after that, in brackets.
@@ -112,6 +112,23 @@ export function rankingBody({ where, ids, recency, now, ...others }) {
     now: nowOf(now),
     ...toJSON(others),
   };
+}
+
+/**
+ * Returns the example of a search in the API's format. Unless it names an owner, it is the collection's own.
+ *
+ * @param {ExampleOptions["like"]} like
+ * @param {Target} target
+ */
+export function exampleOf(like, target) {
+  const { id, owner, index } = like && typeof like === "object" ? like : { id: like };
+  if (target.forceOwner) confined({ owner }, target);
+  return { id: idOf(id), owner: ownerOf(owner) ?? target.owner, index };
+}
+
+/** @param {{ speakers?: string[], around?: { from: string, to: string } }} [json] */
+export function understoodOf({ speakers = [], around } = {}) {
+  return { speakers, around: around && { from: new Date(around.from), to: new Date(around.to) } };
 }
 
 /**

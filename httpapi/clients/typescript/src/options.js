@@ -51,12 +51,14 @@ const calls = {
   page: listing,
   count: counting,
   countBy: [...counting, "limit"],
+  countByOwner: [...counting, "limit"],
   usage: read,
   usageByOwner: read,
   changes: [...read, "vectors", "cursor", "follow", "onCaughtUp", "maxWait"],
   search: [
     ...counting.filter((name) => name !== "owner"), ...ranking, "offset", "minSimilarity", "vector", "vectors", "mode",
     "syntax", "diversity", "groupBy", "alpha", "fusion", "typos", "partial", "highlight", "approximate", "exact",
+    "explain", "like",
   ],
   remember: [...write, "replaces", "title", "tags", "metadata", "days", "keepPermanent", "id", "new"],
   recall: [

@@ -37,6 +37,16 @@ withDocuments("one call covers more than one request", 1030, async (notes) => {
   assert.deepEqual([await notes.count(), await notes.count({ where: { old: true } })], [10, 0]);
 });
 
+withDocuments("examples, explanations and counts by owner", 2, async (notes) => {
+  const [hit, ...others] = await notes.search({ like: 0, mode: "text", explain: true });
+  assert.deepEqual([hit.id, others, hit.explain.text.words, hit.explain.text.points], ["1", [], ["chat"], hit.score]);
+  assert.deepEqual((await notes.search({ like: hit, mode: "text" })).map(({ id }) => id), ["0"]);
+  const forced = notes.forOwner(notes.owner, { forceOwner: true });
+  await assert.rejects(forced.search({ like: { id: 0, owner: ["user", "ben"] } }), /forceOwner/);
+  await assert.rejects(notes.search({ like: 0, wehre: { n: 1 } }), /no option/);
+  assert.deepEqual(await notes.countByOwner({ where: { n: 1 } }), [{ value: notes.owner, documents: 1 }]);
+});
+
 withDocuments("an unset condition changes nothing", 1, async (notes) => {
   for (const createdBefore of [undefined, null, "", NaN, new Date(NaN)]) {
     await assert.rejects(notes.delete({ createdBefore }), TypeError);

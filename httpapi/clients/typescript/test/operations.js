@@ -23,6 +23,7 @@ const times = { createdSince: now, createdBefore: now, updatedSince: now, update
 for (const where of [{ n: "short" }, { n: "too long for a URL".repeat(500) }]) {
   await notes.page({ where, orderBy: "n", ...times });
   await notes.countBy("n", { where, limit: 1, ...times });
+  await notes.countByOwner({ where, limit: 1, ...times });
   await notes.updateMany({ where, metadata: { n: 1 }, ...times });
   await notes.delete({ where, ...times });
 }

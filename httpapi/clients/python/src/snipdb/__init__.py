@@ -6,10 +6,13 @@ from ._calls import new_id
 from ._client import AsyncClient, AsyncCollection, Client, Collection
 from ._cluster import __version__
 from ._data import (
+    Boost,
     Change,
     CollectionInfo,
     Correction,
     Document,
+    Evidence,
+    Explanation,
     FileResult,
     FolderResult,
     Hit,
@@ -31,6 +34,7 @@ logging.getLogger(__name__).addHandler(logging.NullHandler())
 __all__ = [
     "AsyncClient",
     "AsyncCollection",
+    "Boost",
     "Change",
     "Client",
     "Collection",
@@ -38,6 +42,8 @@ __all__ = [
     "Correction",
     "Document",
     "Error",
+    "Evidence",
+    "Explanation",
     "Fact",
     "Facts",
     "FileResult",

@@ -21,7 +21,7 @@ from typing import Any, TypeAlias, TypeVar
 from ._calls import quoted, to_json
 from ._data import ForcedOwner, Id, Owner, as_ids, as_owner, owner_json
 from ._settings import given
-from ._values import json_value
+from ._values import identifier, json_value
 
 Where: TypeAlias = Mapping[str, Any]
 OwnerPair: TypeAlias = Sequence[Id]
@@ -85,6 +85,13 @@ def named_owners(owners: Iterable[OwnerPair] | Omitted, own: Owner | None) -> li
     for owner in named:
         allowed_owner((owner["type"], owner["id"]), own)
     return None if own and not named else named
+
+
+def example_json(like: Id | Mapping[str, Any], own: Owner | None) -> dict[str, Any]:
+    """Return the example of a search as the API takes it. Unless it names an owner, it is the collection's own."""
+    fields: dict[str, Any] = dict(like) if isinstance(like, Mapping) else {"id": like}
+    owner = chosen_owner(fields.pop("owner", ...), own)
+    return fields | {"id": identifier(fields.get("id"), "like")} | ({"owner": owner_json(owner)} if owner else {})
 
 
 def read_query(

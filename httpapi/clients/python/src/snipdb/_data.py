@@ -90,32 +90,75 @@ class Page(Result):
     """Where the next page begins, or None at the end."""
 
 
-class Neighbor(NamedTuple):
-    """A text near a hit, in the same document."""
-
+class _NeighborFields(NamedTuple):
     text: str
     index: int  # type: ignore[assignment]  # named like Hit.index, although that hides tuple.index
     page: int | None
     slide: int | None
 
+
+class Neighbor(_NeighborFields):
+    """A text near a hit, in the same document."""
+
+    line: int | None = None  # no field, because programs unpack the tuple
+
     def to_dict(self) -> dict[str, Any]:
-        """Return the fields by name, ready for json.dumps."""
-        return self._asdict()
+        """Return the fields and the line by name, ready for json.dumps."""
+        return {**self._asdict(), "line": self.line}
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__()[:-1]}, line={self.line})"
+
+
+@dataclass(slots=True)
+class Evidence(Result):
+    """What one side of a search, its words or its vector, says for a hit."""
+
+    rank: int | None
+    """The hit's place by this side alone, from 1. None if the hit is not among the side's candidates."""
+    score: float | None
+    points: float
+    words: list[str]
+    """The words of the title and the text that match the query."""
+
+
+@dataclass(slots=True)
+class Boost(Result):
+    """A step of the ranking that has raised or lowered a hit's score."""
+
+    name: str
+    factor: float | None
+    """The ratio of the scores after and before the step, if both are above 0."""
+    points: float
+
+
+@dataclass(slots=True)
+class Explanation(Result):
+    """How a hit came by its score, which is the sum of all these points."""
+
+    text: Evidence | None
+    vector: Evidence | None
+    boosts: list[Boost]
 
 
 # The timestamps of a Hit are plain attributes instead of dataclass fields, because programs pass
-# dataclasses.asdict(hit) to json.dumps, which refuses a datetime. page, slide, before and after aren't fields either,
-# because programs rely on the number of fields.
+# dataclasses.asdict(hit) to json.dumps, which refuses a datetime. Later additions aren't fields either, because
+# programs rely on the number of fields.
 if TYPE_CHECKING:
     _HitTime: TypeAlias = datetime | None
     _HitNumber: TypeAlias = int | None
     _HitNeighbors: TypeAlias = Sequence[Neighbor]
+    _HitScore: TypeAlias = float | None
+    _HitExplanation: TypeAlias = Explanation | None
 else:
     _HitTime = InitVar[datetime | None]
     _HitNumber = InitVar[int | None]
     _HitNeighbors = InitVar[Sequence[Neighbor]]
+    _HitScore = InitVar[float | None]
+    _HitExplanation = InitVar[Explanation | None]
 
-_HIT_ATTRIBUTES = ("created_at", "updated_at", "expires_at", "page", "slide", "before", "after")
+_HIT_TIMES = ("created_at", "updated_at", "expires_at")
+_HIT_ATTRIBUTES = (*_HIT_TIMES, "page", "slide", "before", "after", "line", "rerank_score", "explain")
 
 
 @dataclass(repr=False)
@@ -154,6 +197,12 @@ class Hit(Result):
     before: _HitNeighbors = ()
     """With neighbors=N: the texts before the hit and after it, in the document's order."""
     after: _HitNeighbors = ()
+    line: _HitNumber = None
+    """The line of an imported file at which the text begins, counted from 1."""
+    rerank_score: _HitScore = None
+    """The reranker's score, from 0 to 1, if the hit was reranked."""
+    explain: _HitExplanation = None
+    """With explain=True: how the hit came by its score."""
 
     def _extra_attributes(self) -> Iterable[str]:
         return _HIT_ATTRIBUTES
@@ -495,6 +544,9 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         relevance=raw.get("relevance", 0.0),
         page=raw.get("page"),
         slide=raw.get("slide"),
+        line=raw.get("line"),
+        rerank_score=raw.get("rerank_score"),
+        explain=_explanation(raw["explain"]) if "explain" in raw else None,
         before=neighbors_of(raw, "before"),
         after=neighbors_of(raw, "after"),
         created_at=parse_time(raw.get("created_at")),
@@ -503,23 +555,42 @@ def hit(raw: Mapping[str, Any]) -> Hit:
     )
 
 
+def _explanation(raw: Mapping[str, Any]) -> Explanation:
+    text, vector = (
+        Evidence(side.get("rank"), side.get("score"), side["points"], side.get("words", [])) if side else None
+        for side in (raw.get("text"), raw.get("vector"))
+    )
+    boosts = [Boost(one["name"], one.get("factor"), one["points"]) for one in raw.get("boosts", ())]
+    return Explanation(text, vector, boosts)
+
+
 def neighbors_of(raw: Mapping[str, Any], side: Literal["before", "after"]) -> list[Neighbor]:
     """Return the neighbors on one side of a hit or a fact in a response."""
-    return [Neighbor(one["content"], one["index"], one.get("page"), one.get("slide")) for one in raw.get(side, ())]
+    neighbors = []
+    for one in raw.get(side, ()):
+        neighbor = Neighbor(one["content"], one["index"], one.get("page"), one.get("slide"))
+        neighbor.line = one.get("line")
+        neighbors.append(neighbor)
+    return neighbors
 
 
 def hits(raw: Mapping[str, Any]) -> Hits:
     found = Hits(map(hit, raw["hits"]))
+    found.exact = raw.get("exact", True)
+    found.missing_shards = raw.get("missing_shards", [])
+    add_notes(found, raw)
+    return found
+
+
+def add_notes(found: Any, raw: Mapping[str, Any]) -> None:
+    """Give Hits or Facts what the response says about the search as a whole."""
     found.warning = raw.get("warning", "")
     found.unembedded = raw.get("unembedded", 0)
-    found.exact = raw.get("exact", True)
     found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
     understood = raw.get("understood", {})
     found.speakers = understood.get("speakers", [])
     if period := understood.get("around"):
         found.around = (parse_time(period["from"]), parse_time(period["to"]))
-    found.missing_shards = raw.get("missing_shards", [])
-    return found
 
 
 def collection_info(raw: Mapping[str, Any]) -> CollectionInfo:

@@ -44,7 +44,7 @@ def as_json(value: Any, name: str) -> Any:
     if isinstance(value, Result):
         return value.to_dict()
     if isinstance(value, tuple) and hasattr(value, "_fields"):
-        return attributes_as_json(value, value._fields)
+        return attributes_as_json(value, value.to_dict() if hasattr(value, "to_dict") else value._fields)
     if isinstance(value, list | tuple):
         return [as_json(item, name) for item in value]
     if isinstance(value, Mapping) and any(isinstance(item, Result) for item in value.values()):

@@ -1,0 +1,33 @@
+package query
+
+import (
+	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/text"
+)
+
+// explainWords adds the matched words to the explanations of the hits. The ranking has only their scores.
+func explainWords(coll *snippet.Collection, q *snippet.Search, found *snippet.SearchResult) error {
+	if !q.Explain || q.Mode == snippet.ByVector || coll == nil {
+		return nil
+	}
+	analyzer, err := text.New(string(coll.Analyzer))
+	if err != nil {
+		return err
+	}
+	searched := q.Text
+	for _, c := range found.Corrections {
+		searched += " " + c.To
+	}
+	parse := text.ParsePlain
+	if q.ParsesOperators() {
+		parse = text.Parse
+	}
+	query := parse(analyzer, searched)
+	for i := range found.Hits {
+		hit := &found.Hits[i]
+		if words := &hit.Explanation.Text; words.Score != nil {
+			words.Words = text.MatchedWords(analyzer, query, hit.Document.Title+"\n"+hit.Content)
+		}
+	}
+	return nil
+}
