@@ -1,7 +1,8 @@
 // A document with its snippets, to read, change and delete.
 //
 // Every change is for the revision that is on the page. If somebody else changed the document in between, the
-// node refuses, and the page shows both versions. The page offers only the changes that it can make whole, and asks
+// node refuses. Snippets have no ids, so the page can't know where one has gone: it shows the present version beside
+// the user's text, and the user chooses the place. The page offers only the changes that it can make whole, and asks
 // before one that has further effects.
 
 import { at, documentKey, Failure, newKey, ownedBy, ownerIn, parse, query, send } from "./api.js";
@@ -13,7 +14,7 @@ import { hasLink, headline, isGenerated, loadFacts, loadFormerVersions } from ".
 import { ago, counted, exactlyAhead, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
-import { isObject, parseExactly, patchFor, print, userFields } from "./metadata.js";
+import { isObject, merge, parseExactly, print, userFields } from "./metadata.js";
 import { sendRead } from "./reads.js";
 
 /** @typedef {import("./main.js").Page} Page */
@@ -21,20 +22,26 @@ import { sendRead } from "./reads.js";
 /** @typedef {import("./api.js").Document} Document */
 /** @typedef {import("./api.js").Snippet} Snippet */
 
+/** @typedef {import("./metadata.js").Details} Details */
+
 /**
- * What is being changed: the text of a snippet (`index` is -1 for a new one), or title and metadata.
- * `base` is the text or the metadata as it was at `revision`, and `theirs` what somebody else made of it since.
- * `key` makes it safe to save again after an unknown outcome. `accepted` has the effects that the user has confirmed.
+ * An edit of a snippet's text; `index` is -1 for a new snippet. `seen` has the snippets that the page showed when the
+ * edit began, and `sawAll` says that the document had no others. `accepted` has the effects that the user has confirmed.
  * @typedef {{
- *   index?: number, text: string, base: string, revision: number, title?: string, baseTitle?: string,
- *   metadata?: string, theirs?: string, error?: string, key: string, saving?: boolean, accepted?: string[],
- * }} Edit
+ *   index: number, text: string, revision: number, seen: Snippet[], sawAll: boolean, accepted?: string[],
+ * } & Attempt} TextEdit
  */
+/**
+ * An edit of title and metadata. `clashes` are those that the user has been shown.
+ * @typedef {{ index?: undefined, before: Details, after: Details, clashes?: string } & Attempt} DetailsEdit
+ */
+/** @typedef {{ key: string, error?: string, saving?: boolean }} Attempt `key` makes it safe to save again */
+/** @typedef {TextEdit | DetailsEdit} Edit */
 
 const perPage = 100;
 const changedNow = "Somebody changed the document just now. Look at it again before you delete.";
-/** How many times a document is read again if it keeps changing while it loads. */
-const maxReads = 5;
+/** How many times a document is read or saved if it keeps changing meanwhile. */
+const maxTries = 5;
 /** How long the page waits for the collection's settings before it shows the document without them. */
 const settingsWaitMs = 500;
 /** The page lists so many fields of the metadata, and so many characters of each. A browser is slow to lay out more. */
@@ -121,11 +128,11 @@ export function documentPage(collection, id, params, tools) {
   };
 
   /** Reads the document and its first snippets, at least up to `last`. @param {number} [last] */
-  async function load(last = Math.max(wanted, edit?.index ?? 0)) {
+  async function load(last = Math.max(wanted, snippets.length - 1)) {
     busy = true;
     redraw();
     try {
-      for (let reads = 1; !(await read(last, reads === maxReads)); reads++);
+      for (let reads = 1; !(await read(last, reads === maxTries)); reads++);
       failure = undefined;
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
@@ -150,6 +157,8 @@ export function documentPage(collection, id, params, tools) {
     do {
       const page = await piece(from, Math.max(perPage, Math.min(1000, last + 1)));
       if (page.revision !== head.revision && !anyway) return false;
+      // No write may pass for a newer revision than the one that the user has seen.
+      head.revision = Math.min(head.revision, page.revision);
       all.push(...page.items);
       from = page.next_cursor;
     } while (from && all.length <= last);
@@ -225,62 +234,107 @@ export function documentPage(collection, id, params, tools) {
     redraw();
   }
 
+  const mayDiscard = async () =>
+    !edit || !changed(edit) || confirm("Discard what you changed?", "You have not saved it.", "Discard");
+
   /** @param {Edit} next */
   async function begin(next) {
-    if (
-      edit &&
-      changed(edit) &&
-      !(await confirm("Discard what you changed?", "You have not saved it.", "Discard"))
-    )
-      return;
-    edit = next;
+    if (await mayDiscard()) edit = next;
     redraw();
   }
 
   async function cancel() {
-    if (
-      edit &&
-      changed(edit) &&
-      !(await confirm("Discard what you changed?", "You have not saved it.", "Discard"))
-    )
-      return;
-    end();
+    if (await mayDiscard()) end();
   }
 
-  /** Saves what is being changed. */
-  async function save() {
-    if (!edit || !doc || edit.saving) return;
-    const mine = edit;
+  /**
+   * Whether the snippets have changed during an edit, so that its index may now be that of another snippet. A change of
+   * title or metadata, or a snippet that is added at the end, moves none.
+   * @param {Edit | undefined} mine
+   */
+  function lostItsPlace(mine) {
+    if (mine?.index === undefined || mine.index < 0 || mine.revision === doc?.revision) return false;
+    return !mine.sawAll || mine.seen.some((s) => snippets[s.index]?.content !== s.content);
+  }
+
+  /**
+   * Runs `write`, which returns whether it has saved the edit. If the document has changed, it reads it again, and lets
+   * `write` judge the present version.
+   * @param {Edit} mine @param {(now: Document) => Promise<boolean>} write
+   */
+  async function attempt(mine, write) {
+    if (mine.saving) return;
     mine.saving = true;
     mine.error = undefined;
     redraw();
-    try {
-      if (await isAccepted(mine, doc)) {
-        if (mine.index === undefined) await saveDetails(mine);
-        else await saveSnippet(mine, mine.index, doc);
-        if (edit === mine) end();
-        say("Saved");
+    for (let tries = 1; doc && edit === mine; tries++) {
+      try {
+        if (await write(doc)) {
+          if (edit === mine) end();
+          say("Saved");
+        }
+        break;
+      } catch (error) {
+        if (!(error instanceof Failure)) throw error;
+        if (!error.maybe) mine.key = newKey();
+        const isOutdated = error.code === "revision_mismatch";
+        if (isOutdated) await load();
+        if (isOutdated && !failure && tries < maxTries) continue;
+        const advice = error.maybe ? " It may have been saved or not: save again to be sure." : "";
+        mine.error = ((isOutdated && failure) || error).message + advice;
+        break;
       }
-    } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      mine.error = error.maybe
-        ? `${error.message} It may have been saved or not: save again to be sure.`
-        : error.message;
-      if (!error.maybe) mine.key = newKey();
-      if (error.code === "revision_mismatch") await compare(mine);
     }
     mine.saving = false;
     redraw();
   }
 
+  /** @param {Edit} mine */
+  function save(mine) {
+    if (mine.index === undefined) return saveDetails(mine, "mine");
+    return attempt(mine, async (now) => !lostItsPlace(mine) && saveText(mine, mine.index, now));
+  }
+
+  /**
+   * Saves a text in the place that the user has chosen in the version `shown`.
+   * @param {TextEdit} mine @param {number} index @param {Document} shown
+   */
+  const saveAt = (mine, index, shown) =>
+    attempt(mine, async (now) => {
+      if (now.revision === shown.revision) return saveText(mine, index, now);
+      mine.error = "The document has changed again. Look at it, and choose the place once more.";
+      return false;
+    });
+
+  /** @param {TextEdit} mine @param {number} index @param {Document} now */
+  async function saveText(mine, index, now) {
+    const stored = snippets[index]?.content;
+    const content = withLineEndsOf(stored ?? "", mine.text);
+    if (content !== stored && !(await isAccepted(mine, index, now))) return false;
+    if (index < 0) {
+      await send(pathOf("snippets"), { method: "POST", key: mine.key, json: { content: [content] } });
+      await load();
+      return true;
+    }
+    const options = { method: "PATCH", key: mine.key, revision: now.revision, json: { content } };
+    const response = await send(pathOf("snippets", index), options);
+    const saved = /** @type {Snippet} */ (response.json());
+    if (hasLink(now) || doc !== now) {
+      await load(); // a former version is now current, or the page has read another version meanwhile
+      return true;
+    }
+    doc = { ...now, revision: revisionOf(response), updated_at: new Date().toISOString() };
+    version++;
+    snippets = snippets.with(index, saved);
+    return true;
+  }
+
   /**
    * Asks the user about the effects of an edit, unless they have confirmed them before.
-   * @param {Edit} mine @param {Document} now
+   * @param {TextEdit} mine @param {number} index @param {Document} now
    */
-  async function isAccepted(mine, now) {
-    if (mine.index === undefined) return true;
-    const keepsText = mine.index >= 0 && mine.text === (mine.theirs ?? mine.base);
-    const all = keepsText ? [] : await effects.ofSaving(collection, now, mine.index);
+  async function isAccepted(mine, index, now) {
+    const all = await effects.ofSaving(collection, now, index);
     if (all.every((effect) => mine.accepted?.includes(effect))) return true;
     if (edit === mine && (await confirm("Save this text?", all.join("\n\n"), "Save anyway"))) {
       mine.accepted = all;
@@ -291,110 +345,41 @@ export function documentPage(collection, id, params, tools) {
     return false;
   }
 
-  /** @param {Edit} mine @param {number} index @param {Document} now */
-  async function saveSnippet(mine, index, now) {
-    if (index < 0) {
-      await send(pathOf("snippets"), {
-        method: "POST",
-        key: mine.key,
-        json: { content: [mine.text] },
-      });
+  /** @param {DetailsEdit} mine @param {"mine" | "theirs"} winner of the clashes that the user has been shown */
+  const saveDetails = (mine, winner) =>
+    attempt(mine, async (now) => {
+      const merged = merge(mine.before, mine.after, now);
+      const areNew = merged.clashes !== "" && merged.clashes !== mine.clashes;
+      mine.clashes = merged.clashes;
+      if (areNew) return false;
+      const options = { method: "PATCH", key: mine.key, revision: now.revision, json: merged[winner] };
+      if (Object.keys(options.json).length > 0) await send(pathOf(), options);
       await load();
-      return;
-    }
-    const response = await send(pathOf("snippets", index), {
-      method: "PATCH",
-      key: mine.key,
-      revision: mine.revision,
-      json: { content: withLineEndsOf(mine.base, mine.text) },
+      return true;
     });
-    const saved = /** @type {Snippet} */ (response.json());
-    doc = { ...now, revision: revisionOf(response), updated_at: new Date().toISOString() };
-    version++;
-    snippets = snippets.map((s) => (s.index === index ? saved : s));
-    if (hasLink(now)) await load(); // a former version is now current, and may have another expiry
-  }
 
-  /** @param {Edit} mine */
-  async function saveDetails(mine) {
-    const saved = await askExactly(pathOf(), {
-      method: "PATCH",
-      key: mine.key,
-      revision: mine.revision,
-      json: { title: mine.title, metadata: patchFor(mine.base, mine.metadata ?? "") },
-    });
-    version++;
-    if (saved.incomplete) await load(); // this was a retry, and the title or the metadata has changed since
-    else doc = saved;
-  }
-
-  /**
-   * Handles a concurrent change: shows the other version, or saves anyway if another part of the document changed.
-   * @param {Edit} mine
-   */
-  async function compare(mine) {
-    const before = doc;
-    await load();
-    if (!doc || failure) {
-      mine.error =
-        failure?.code === "not_found"
-          ? "Somebody deleted the document. Your text is still here to copy."
-          : failure?.message;
-      return;
-    }
-    mine.error = undefined;
-    mine.revision = doc.revision;
-    if (mine.index === undefined) {
-      const base = print(userFields(doc.metadata));
-      if (doc.title === mine.baseTitle && base === mine.base) return again(mine);
-      [mine.baseTitle, mine.base] = [doc.title, base];
-      mine.theirs = `${doc.title}\n\n${base}`;
-      return;
-    }
-    const now = snippets[mine.index];
-    const moved = now?.content === mine.base ? now : snippets.find((s) => s.content === mine.base);
-    if (moved) {
-      mine.index = moved.index;
-      return again(mine);
-    }
-    if (now && doc.snippet_count === before?.snippet_count) {
-      mine.theirs = now.content;
-      return;
-    }
-    mine.index = -1;
-    mine.error = "Somebody deleted this snippet. If you save, yours is added at the end.";
-  }
-
-  /** @param {Edit} mine */
-  async function again(mine) {
-    mine.saving = false;
-    if (edit === mine) await save();
-  }
-
-  /** @param {Snippet} snippet */
-  async function removeSnippet(snippet) {
-    if (!doc) return;
+  /** @param {Snippet} snippet @param {Document} shown */
+  async function removeSnippet(snippet, shown) {
     // A fact without a text would still be current, and hide the facts that it has replaced.
-    if (doc.snippet_count === 1 && doc.metadata.text_sha256) return removeDocument();
+    if (shown.snippet_count === 1 && shown.metadata.text_sha256) return removeDocument(shown);
     const what = h("bdi", null, excerpt(snippet.content));
-    if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, doc)))) return;
-    // What was saved or read while the question was open may have moved it.
-    if (snippets[snippet.index]?.content !== snippet.content) return say(changedNow);
-    await remove(pathOf("snippets", snippet.index), async () => {
+    if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, shown)))) return;
+    await remove(async () => {
+      await send(pathOf("snippets", snippet.index), { method: "DELETE", revision: shown.revision, key: newKey() });
       say("Snippet deleted");
       await load();
-      if (edit?.index !== undefined && edit.index > snippet.index) edit.index--;
     });
   }
 
-  async function removeDocument() {
-    if (!doc) return;
+  /** @param {Document} shown */
+  async function removeDocument(shown) {
     const what = [
-      h("b", null, h("bdi", null, doc.title || id)),
-      `\nIt has ${counted(doc.snippet_count, "snippet")}. There is no undo.`,
+      h("b", null, h("bdi", null, titleOf(shown))),
+      `\nIt has ${counted(shown.snippet_count, "snippet")}. There is no undo.`,
     ];
-    if (!(await confirmDeletion("Delete this document?", what, effects.ofDeleting(collection, doc)))) return;
-    await remove(pathOf(), async () => {
+    if (!(await confirmDeletion("Delete this document?", what, effects.ofDeleting(collection, shown)))) return;
+    await remove(async () => {
+      await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
       say("Document deleted");
       edit = undefined;
       if (open) location.hash = `#/${collection}`;
@@ -413,11 +398,10 @@ export function documentPage(collection, id, params, tools) {
     }
   }
 
-  /** @param {string} path @param {() => Promise<void>} done */
-  async function remove(path, done) {
+  /** @param {() => Promise<void>} deletion */
+  async function remove(deletion) {
     try {
-      await send(path, { method: "DELETE", revision: doc?.revision, key: newKey() });
-      await done();
+      await deletion();
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       if (error.code === "revision_mismatch") {
@@ -446,42 +430,41 @@ export function documentPage(collection, id, params, tools) {
           : h("button", { type: "button", onclick: () => load() }, "Try again"),
       );
     }
+    const now = doc;
+    const text = edit?.index === undefined ? undefined : edit;
+    const homeless = lostItsPlace(text) ? text : undefined;
+    const sections = snippets.map((s) =>
+      h(
+        "section.snippet",
+        {
+          key: `${s.index}`,
+          class: s.index === wanted ? "wanted" : "",
+          "aria-label": `Snippet ${s.index + 1}`,
+          made: (/** @type {HTMLElement} */ element) =>
+            s.index === wanted && wanted > 0 && element.scrollIntoView({ block: "center" }),
+        },
+        text?.index === s.index && !homeless ? editor(text) : snippet(s, now, homeless),
+      ),
+    );
+    const more =
+      cursor &&
+      h("button.more", { type: "button", disabled: busy, onclick: further }, busy ? "Reading …" : "Show more snippets");
     return h(
       "article.document",
       { "aria-busy": busy },
-      edit && edit.index === undefined ? details(edit) : heading(doc),
+      edit && edit.index === undefined ? details(edit) : heading(now),
       !mayEdit() && h("p.readonly", null, whyNoEdits()),
-      snippets.map((s) =>
-        h(
-          "section.snippet",
-          {
-            key: `${s.index}`,
-            class: s.index === wanted ? "wanted" : "",
-            "aria-label": `Snippet ${s.index + 1}`,
-            made: (/** @type {HTMLElement} */ element) =>
-              s.index === wanted && wanted > 0 && element.scrollIntoView({ block: "center" }),
-          },
-          edit?.index === s.index ? editor(edit) : snippet(s),
-        ),
+      h(
+        "div",
+        { class: homeless ? "conflict" : "" },
+        homeless && conflict(homeless, now),
+        h("div", null, homeless && h("h2", null, "The document now"), sections, more),
       ),
-      cursor &&
-        h(
-          "button.more",
-          { type: "button", disabled: busy, onclick: further },
-          busy ? "Reading …" : "Show more snippets",
-        ),
-      edit?.index === -1
-        ? h("section.snippet", { "aria-label": "New snippet" }, editor(edit))
+      text?.index === -1
+        ? h("section.snippet", { "aria-label": "New snippet" }, editor(text))
         : mayEdit() &&
-            h(
-              "button",
-              {
-                type: "button",
-                made: refocus(-1),
-                onclick: () => begin({ index: -1, text: "", base: "", revision: 0, key: newKey() }),
-              },
-              "Add a snippet",
-            ),
+            !homeless &&
+            h("button", { type: "button", made: refocus(-1), onclick: () => changeText(-1, now) }, "Add a snippet"),
     );
   };
 
@@ -502,9 +485,8 @@ export function documentPage(collection, id, params, tools) {
 
   /** @param {Document} now */
   function changeDetails(now) {
-    const metadata = print(userFields(now.metadata));
-    const { revision, title } = now;
-    return begin({ text: "", base: metadata, revision, title, baseTitle: title, metadata, key: newKey() });
+    const before = { title: now.title, metadata: print(userFields(now.metadata)) };
+    return begin({ before, after: { ...before }, key: newKey() });
   }
 
   /** @param {Document} now */
@@ -534,7 +516,7 @@ export function documentPage(collection, id, params, tools) {
             { type: "button", made: refocus(), onclick: () => changeDetails(now) },
             "Edit title and metadata",
           ),
-        !mayOnlyRead() && h("button.danger", { type: "button", onclick: removeDocument }, "Delete"),
+        !mayOnlyRead() && h("button.danger", { type: "button", onclick: () => removeDocument(now) }, "Delete"),
       ),
       h(
         "dl.facts",
@@ -614,12 +596,14 @@ export function documentPage(collection, id, params, tools) {
   /** @param {string} name @param {import("./draw.js").Child} value */
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", { dir: "auto" }, value));
 
-  /** @param {Snippet} s */
-  const change = (s) =>
-    begin({ index: s.index, text: s.content, base: s.content, revision: doc?.revision ?? 0, key: newKey() });
+  /** @param {number} index @param {Document} now */
+  function changeText(index, { revision }) {
+    const text = snippets[index]?.content ?? "";
+    return begin({ index, text, revision, seen: snippets, sawAll: !cursor, key: newKey() });
+  }
 
-  /** @param {Snippet} s */
-  const snippet = (s) =>
+  /** @param {Snippet} s @param {Document} now @param {TextEdit} [homeless] an edit that needs a place */
+  const snippet = (s, now, homeless) =>
     h(
       "div",
       null,
@@ -632,121 +616,119 @@ export function documentPage(collection, id, params, tools) {
           `${s.index + 1}`,
           s.embedded ? " · embedded" : " · words only",
         ),
-        mayEdit() && [
-          h(
-            "button.plain",
-            {
-              type: "button",
-              "aria-label": `Edit snippet ${s.index + 1}`,
-              made: refocus(s.index),
-              onclick: () => change(s),
-            },
-            "Edit",
-          ),
-          h(
-            "button.plain",
-            { type: "button", "aria-label": `Delete snippet ${s.index + 1}`, onclick: () => removeSnippet(s) },
-            "Delete",
-          ),
-        ],
+        homeless
+          ? action(`Replace snippet ${s.index + 1} with mine`, "Replace with mine", () => saveAt(homeless, s.index, now))
+          : mayEdit() && [
+              action(`Edit snippet ${s.index + 1}`, "Edit", () => changeText(s.index, now), refocus(s.index)),
+              action(`Delete snippet ${s.index + 1}`, "Delete", () => removeSnippet(s, now)),
+            ],
       ),
       source || !mayBeMarkdown(doc?.metadata)
         ? h("p.text", { dir: "auto" }, s.content)
         : h("div.markdown", null, rendered(s)),
     );
 
-  /** The keys of both editors. @param {KeyboardEvent} event */
-  const keys = (event) => {
-    if (event.key === "Escape") {
-      event.stopPropagation();
-      void cancel();
-    } else if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
-      event.preventDefault();
-      void save();
-    }
-  };
-
-  /** @param {Edit} mine @param {import("./draw.js").Child[]} inputs */
-  const editing = (mine, ...inputs) =>
+  /**
+   * The form of an edit.
+   * @param {Edit} mine @param {import("./draw.js").Child} inputs @param {import("./draw.js").Child} buttons
+   */
+  const editing = (mine, inputs, buttons = submit(mine, "Save")) =>
     h(
       "form.edit",
       {
-        onkeydown: keys,
+        onkeydown: (event) => {
+          if (event.key === "Escape") {
+            event.stopPropagation();
+            void cancel();
+          } else if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
+            event.preventDefault();
+            void save(mine);
+          }
+        },
         onsubmit: (event) => {
           event.preventDefault();
-          void save();
+          void save(mine);
         },
       },
       inputs,
       mine.error && h("p.problem", { role: "alert" }, mine.error),
-      mine.theirs !== undefined &&
-        h(
-          "div.theirs",
-          { role: "alert" },
-          h("p", null, h("b", null, "Somebody else changed this in the meantime. It is now:")),
-          h("p.text", { dir: "auto" }, mine.theirs),
-        ),
-      h(
-        "div.actions",
-        null,
-        h(
-          "button.main",
-          { type: "submit", disabled: mine.saving },
-          mine.saving ? "Saving …" : mine.theirs === undefined ? "Save" : "Replace it with mine",
-        ),
-        h(
-          "button",
-          { type: "button", onclick: cancel },
-          mine.theirs === undefined ? "Cancel" : "Keep theirs",
-        ),
-      ),
+      h("div.actions", null, buttons, h("button", { type: "button", onclick: cancel }, "Cancel")),
     );
 
-  /** @param {Edit} mine */
+  /** @param {Edit} mine @param {string} label */
+  const submit = (mine, label) =>
+    h("button.main", { type: "submit", disabled: mine.saving }, mine.saving ? "Saving …" : label);
+
+  /** @param {TextEdit} mine @param {string} label */
+  const textField = (mine, label) =>
+    h("textarea", {
+      value: mine.text,
+      readonly: mine.saving,
+      dir: "auto",
+      rows: Math.min(24, Math.max(4, mine.text.split("\n").length + 1)),
+      "aria-label": label,
+      made: (/** @type {HTMLTextAreaElement} */ field) => field.focus(),
+      oninput: (event) => void (mine.text = event.currentTarget.value),
+    });
+
+  /** @param {TextEdit} mine */
   const editor = (mine) =>
+    editing(mine, textField(mine, mine.index < 0 ? "Text of the new snippet" : `Text of snippet ${mine.index + 1}`));
+
+  /** The user's side of a conflict. @param {TextEdit} mine @param {Document} now */
+  const conflict = (mine, now) =>
     editing(
       mine,
-      h("textarea", {
-        value: mine.text,
-        readonly: mine.saving,
-        dir: "auto",
-        rows: Math.min(24, Math.max(4, mine.text.split("\n").length + 1)),
-        "aria-label":
-          mine.index === -1 ? "Text of the new snippet" : `Text of snippet ${(mine.index ?? 0) + 1}`,
-        made: (/** @type {HTMLTextAreaElement} */ field) => field.focus(),
-        oninput: (event) => void (mine.text = event.currentTarget.value),
-      }),
+      [
+        h("h2", null, "Your text"),
+        h(
+          "p.theirs",
+          { role: "alert" },
+          "Somebody else changed this document in the meantime, so your text isn't saved yet. Choose its place.",
+        ),
+        textField(mine, "Your text"),
+        h("small", null, `You began with snippet ${mine.index + 1}: `, h("bdi", null, excerpt(originalOf(mine)))),
+      ],
+      h("button", { type: "button", disabled: mine.saving, onclick: () => saveAt(mine, -1, now) }, "Add at the end"),
     );
 
-  /** @param {Edit} mine */
+  /** @param {DetailsEdit} mine */
   const details = (mine) =>
     editing(
       mine,
-      h("label", { for: "title" }, "Title"),
-      h("input", {
-        id: "title",
-        value: mine.title,
-        readonly: mine.saving,
-        dir: "auto",
-        made: (/** @type {HTMLInputElement} */ field) => field.focus(),
-        oninput: (event) => void (mine.title = event.currentTarget.value),
-      }),
-      h("label", { for: "metadata" }, "Metadata, as JSON"),
-      h("textarea.code", {
-        id: "metadata",
-        value: mine.metadata,
-        readonly: mine.saving,
-        spellcheck: "false",
-        rows: Math.min(24, (mine.metadata ?? "").split("\n").length + 1),
-        oninput: (event) => void (mine.metadata = event.currentTarget.value),
-      }),
+      [
+        h("label", { for: "title" }, "Title"),
+        h("input", {
+          id: "title",
+          value: mine.after.title,
+          readonly: mine.saving,
+          dir: "auto",
+          made: (/** @type {HTMLInputElement} */ field) => field.focus(),
+          oninput: (event) => void (mine.after.title = event.currentTarget.value),
+        }),
+        h("label", { for: "metadata" }, "Metadata, as JSON"),
+        h("textarea.code", {
+          id: "metadata",
+          value: mine.after.metadata,
+          readonly: mine.saving,
+          spellcheck: "false",
+          rows: Math.min(24, mine.after.metadata.split("\n").length + 1),
+          oninput: (event) => void (mine.after.metadata = event.currentTarget.value),
+        }),
+        mine.clashes &&
+          h(
+            "div.theirs",
+            { role: "alert" },
+            h("p", null, "Somebody else changed the same fields in the meantime. They are now:"),
+            h("p.text.code", null, mine.clashes),
+            h("p", null, "Your changes to other fields are saved with either choice."),
+          ),
+      ],
+      [
+        submit(mine, mine.clashes ? "Replace them with mine" : "Save"),
+        mine.clashes && h("button", { type: "button", onclick: () => saveDetails(mine, "theirs") }, "Keep theirs"),
+      ],
     );
-
-  /** @param {Edit} mine */
-  const changed = (mine) =>
-    mine.index === undefined
-      ? mine.metadata !== mine.base || mine.title !== mine.baseTitle
-      : mine.text !== mine.base;
 
   return {
     title: id,
@@ -763,6 +745,20 @@ export function documentPage(collection, id, params, tools) {
   };
 }
 
+/** @param {TextEdit} mine */
+const originalOf = (mine) => mine.seen[mine.index]?.content ?? "";
+
+/** @param {Edit} mine */
+const changed = (mine) =>
+  mine.index === undefined ? print(mine.before) !== print(mine.after) : mine.text !== originalOf(mine);
+
+/**
+ * A button of a snippet. `name` is for screen readers, and says which snippet.
+ * @param {string} name @param {string} label @param {() => void} onclick @param {(button: HTMLElement) => void} [made]
+ */
+const action = (name, label, onclick, made) =>
+  h("button.plain", { key: label, type: "button", "aria-label": name, made, onclick }, label);
+
 /**
  * Caches the rendered snippets, because the page is drawn again with every poll of the cluster's status.
  * @type {WeakMap<Snippet, import("./draw.js").Child>}
@@ -778,9 +774,6 @@ function rendered(snippet) {
 
 /** @param {import("./api.js").Reply} response */
 const revisionOf = (response) => Number(/\d+/.exec(response.headers.get("ETag") ?? "")?.[0] ?? 0);
-
-/** Like `ask`, for a response with metadata. @param {string} path @param {import("./api.js").Options} [options] */
-const askExactly = async (path, options) => parse((await send(path, options)).text, parseExactly);
 
 /**
  * A text field turns all line ends into "\n", so this puts them back. An unchanged line gets its own end again.

@@ -1,4 +1,4 @@
-// Turns a document's metadata into a text to edit, and the edited text into a patch, without changing anything else.
+// Turns a document's metadata into a text to edit, and an edit into a patch of only the fields that it touches.
 
 import { Failure } from "./api.js";
 import { reservedFields } from "./facts.js";
@@ -29,23 +29,56 @@ export const print = (value) => JSON.stringify(value ?? {}, null, 2);
 export const userFields = (metadata) =>
   Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !reservedFields.includes(name)));
 
+/** @typedef {{ title: string, metadata: string }} Details a document's title, and its metadata as the text to edit */
+
 /**
  * Returns the merge patch (RFC 7396) for an edit. It throws a Failure if no patch would store exactly the edited text.
- * @param {string} before @param {string} after
+ * @param {Details} before @param {Details} after
  */
-export function patchFor(before, after) {
+function patchFor(before, after) {
   /** @type {unknown} */
   let edited;
   try {
-    edited = parseExactly(after || "{}");
+    edited = parseExactly(after.metadata || "{}");
   } catch (error) {
     throw new Failure("invalid_json", `The metadata is not valid JSON: ${/** @type {Error} */ (error).message}`);
   }
   if (!isObject(edited)) throw new Failure("invalid_json", 'The metadata must be an object, such as {"lang": "en"}.');
-  if (!rawJSON && before !== after && /\d{16}/.test(after)) {
+  if (!rawJSON && before.metadata !== after.metadata && /\d{16}/.test(after.metadata)) {
     throw new Failure("invalid_json", "This browser rounds numbers with 16 digits or more. Use a newer one.");
   }
-  return difference(parseExactly(before), edited);
+  return difference({ ...before, metadata: parseExactly(before.metadata) }, { ...after, metadata: edited });
+}
+
+/**
+ * A three-way merge of an edit with what is stored now. `clashes` describes the fields that somebody else has changed
+ * too. The patch `mine` has all touched fields, and `theirs` leaves out those that clash.
+ * @param {Details} before @param {Details} after @param {import("./api.js").Document} stored
+ */
+export function merge(before, after, stored) {
+  /** @type {string[]} */
+  const clashes = [];
+  /**
+   * @param {Metadata} patch @param {Metadata} base @param {Metadata} present @param {string} path
+   * @returns {Metadata}
+   */
+  function withoutClashes(patch, base, present, path) {
+    const rest = new Map();
+    for (const [name, value] of Object.entries(patch)) {
+      const [was, is] = [base, present].map((fields) => (Object.hasOwn(fields, name) ? fields[name] : undefined));
+      if (isObject(value) && isObject(is)) {
+        rest.set(name, withoutClashes(value, isObject(was) ? was : {}, is, `${path}${name}.`));
+      } else if ([was, value ?? undefined].some((one) => JSON.stringify(one) === JSON.stringify(is))) {
+        rest.set(name, value);
+      } else {
+        clashes.push(`${path}${name}: ${JSON.stringify(is) ?? "removed"}`);
+      }
+    }
+    return Object.fromEntries(rest);
+  }
+  const mine = patchFor(before, after);
+  const theirs = withoutClashes(mine, { ...before, metadata: parseExactly(before.metadata) }, stored, "");
+  return { mine, theirs, clashes: clashes.join("\n") };
 }
 
 /** @param {Metadata} from @param {Metadata} to @returns {Metadata} */
