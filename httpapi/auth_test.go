@@ -79,6 +79,24 @@ func (n *securedNode) token(t *testing.T, body string) string {
 	return made.Token
 }
 
+func TestCallersLearnWhatTheyMayDo(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, func(o *settings) { o.RootToken = rootToken })
+	for _, want := range []string{
+		`{"role":"admin"}`,
+		`{"role":"read"}`,
+		`{"role":"write","collections":["a","b"],"owner":{"type":"user","id":"ana"}}`,
+	} {
+		var made wire.Token
+		n.want(t, 201, &made, "POST", "/v1/tokens", want, "Authorization", "Bearer "+rootToken)
+		got := n.want(t, 200, nil, "GET", "/v1/access", "", "Authorization", "Bearer "+made.Token).body
+		if strings.TrimSpace(string(got)) != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	n.want(t, 401, nil, "GET", "/v1/access", "")
+}
+
 // foreignRequests has a request for each route that needs data of bob or of nobody, and the status if the
 // agent a1 sends it.
 var foreignRequests = map[string]struct {
@@ -155,6 +173,7 @@ var foreignRequests = map[string]struct {
 	"POST /v1/cluster/backup":                {"", `{"to":"file:///nowhere"}`, 403},
 	"GET /v1/cluster/limits":                 {"", "", 403},
 	"PUT /v1/cluster/limits":                 {"", `{"rate_limits":[]}`, 403},
+	"GET /v1/access":                         {"", "", 200},
 	"GET /v1/tokens":                         {"", "", 403},
 	"POST /v1/tokens":                        {"", `{"role":"admin"}`, 403},
 	"DELETE /v1/tokens/:token":               {"", "", 403},

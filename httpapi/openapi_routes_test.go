@@ -71,6 +71,7 @@ var operations = map[string]operation{
 	"POST /v1/cluster/backup":                                        {status: []int{202, 200}, in: wire.BackupInput{}, out: wire.BackupTask{}, codes: "invalid_field"},
 	"GET /v1/cluster/limits":                                         {status: []int{200}, out: wire.Limits{}},
 	"PUT /v1/cluster/limits":                                         {status: []int{200}, in: wire.LimitsInput{}, out: wire.Limits{}, codes: "invalid_field"},
+	"GET /v1/access":                                                 {status: []int{200}, out: wire.Access{}},
 	"GET /v1/tokens":                                                 {status: []int{200}, out: wire.TokenList{}},
 	"POST /v1/tokens":                                                {status: []int{201}, in: wire.TokenInput{}, out: wire.Token{}, codes: "invalid_field limit_exceeded"},
 	"DELETE /v1/tokens/{token}":                                      {status: []int{204}, codes: "not_found"},

@@ -100,6 +100,7 @@ var routes = []route{
 	{Method: "GET", Path: "/v1/cluster/limits", Kind: onAnyNode, Class: classAdmin, Read: getLimits},
 	{Method: "PUT", Path: "/v1/cluster/limits", Kind: byProposal, Class: classAdmin, Serve: putLimits, Body: smallJSON},
 
+	{Method: "GET", Path: "/v1/access", Kind: onThisNode, Class: classAdmin, Role: roleRead, Serve: getAccess},
 	{Method: "GET", Path: "/v1/tokens", Kind: onAnyNode, Class: classAdmin, Read: listTokens},
 	{Method: "POST", Path: "/v1/tokens", Kind: bySteps, Class: classAdmin, Serve: createToken, Body: smallJSON},
 	{Method: "DELETE", Path: "/v1/tokens/:token", Kind: byProposal, Class: classAdmin, Serve: revokeToken},

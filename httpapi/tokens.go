@@ -124,6 +124,17 @@ func listTokens(c *call, _ View) (*reply, error) {
 	return &reply{status: http.StatusOK, body: out}, nil
 }
 
+// getAccess tells a caller what it may do, so that a front end offers nothing else.
+func getAccess(c *call) (*reply, error) {
+	out := wire.Access{Collections: c.who.collections, Owner: renderOwner(c.who.owner)}
+	for name, role := range tokenRoles {
+		if role == c.who.role {
+			out.Role = name
+		}
+	}
+	return &reply{status: http.StatusOK, body: out}, nil
+}
+
 // revokeToken stores the sentinel first, so that the cluster has a token at every moment, however many revocations run
 // at once.
 func revokeToken(c *call) (*reply, error) {

@@ -23,6 +23,16 @@ type Token struct {
 	ExpiresAt   *Time    `json:"expires_at,omitempty"`
 }
 
+// Access is the response of GET /v1/access. It says what the caller may do.
+type Access struct {
+	// Role is read, write or admin. On a cluster that needs no token, it is admin.
+	Role string `json:"role"`
+	// Collections are those that the caller may use; absent: all.
+	Collections []string `json:"collections,omitempty"`
+	// Owner limits the caller to this owner's documents.
+	Owner *Owner `json:"owner,omitempty"`
+}
+
 // TokenList is the response of GET /v1/tokens.
 type TokenList struct {
 	Items []Token `json:"items"`
