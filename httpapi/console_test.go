@@ -94,6 +94,12 @@ func findBrowser(t *testing.T) string {
 	return ""
 }
 
+// measured gives a node metrics. Without them, the console takes it for lost, and stops polling.
+func measured(o *settings) {
+	registry := prometheus.NewRegistry()
+	o.Registerer, o.Gatherer = registry, registry
+}
+
 //test:clients
 func TestConsoleEditsLoseNothingInSilence(t *testing.T) {
 	t.Parallel()
@@ -103,14 +109,21 @@ func TestConsoleEditsLoseNothingInSilence(t *testing.T) {
 }
 
 //test:clients
+func TestConsoleShowsEachTokenWhatIsItsOwn(t *testing.T) {
+	t.Parallel()
+	browser := findBrowser(t)
+	n := startNode(t, func(o *settings) {
+		measured(o)
+		o.RootToken, o.Embedders = rootToken, unlimitedModels{}
+	})
+	consoleProgram(t).Run(t, "node", "views.js", browser, n.url, rootToken)
+}
+
+//test:clients
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
 	browser := findBrowser(t)
 	p := consoleProgram(t)
-	measured := func(o *settings) {
-		registry := prometheus.NewRegistry()
-		o.Registerer, o.Gatherer = registry, registry
-	}
 	open := startNode(t, measured)
 	guarded := startNode(t, func(o *settings) {
 		measured(o)

@@ -102,6 +102,8 @@ export const access = {
   needed: false,
   /** Why the last token was refused. */
   refusal: "",
+  /** What the token may do, once the node has said so. @type {{ role: string, collections?: string[] } | undefined} */
+  rights: undefined,
   get token() {
     return sessionStorage.getItem(tokenKey) ?? "";
   },
@@ -111,6 +113,23 @@ export const access = {
     else sessionStorage.removeItem(tokenKey);
   },
 };
+
+/** Asks the node what the token may do, unless that is known. After a failure, the next poll asks again. */
+export async function loadRights() {
+  try {
+    access.rights ??= await ask("v1/access", { seconds: 5 });
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    // Behind a load balancer, the request may reach a node that isn't upgraded yet. It still refuses what it must.
+    if (error.code === "route_not_found") access.rights = { role: "write" };
+  }
+}
+
+/** Whether the token may write, and do so in the collection if one is given. @param {string} [collection] */
+export function mayWrite(collection) {
+  const { role = "read", collections } = access.rights ?? {};
+  return role !== "read" && (!collection || !collections || collections.includes(collection));
+}
 
 /**
  * @typedef {{
@@ -136,7 +155,7 @@ export const newKey = () =>
 export async function send(path, options = {}) {
   const headers = new Headers();
   const token = access.token;
-  if (token) headers.set("Authorization", `Bearer ${token}`);
+  if (token) headers.set("Authorization", `Bearer ${headerBytes(token)}`);
   if (options.json !== undefined) headers.set("Content-Type", "application/json");
   if (options.type) headers.set("Content-Type", options.type);
   if (options.revision) headers.set("If-Match", `"${options.revision}"`);
@@ -156,6 +175,10 @@ export async function send(path, options = {}) {
     throw new Failure("unreachable", detail, { outcome: method === "GET" ? undefined : "unknown" });
   }
 }
+
+/** A header takes only printable bytes. The node must get any token, so that it can refuse it. @param {string} text */
+const headerBytes = (text) =>
+  Array.from(new TextEncoder().encode(text.replace(/\p{Cc}/gu, "?")), (byte) => String.fromCharCode(byte)).join("");
 
 /** @param {string} text @param {(text: string) => any} [parser] */
 export function parse(text, parser = JSON.parse) {
@@ -182,7 +205,9 @@ function refusal(response, text, token) {
     access.token = "";
   }
   const detail = problem.detail ?? `The response was ${response.status} ${response.statusText}.`;
-  return new Failure(problem.code ?? "unknown", sentence(detail), { ...problem, status: response.status });
+  // The console chooses the consistency of its reads itself, so its user can't follow advice about that.
+  const forUser = detail.replace(/\s*[,.(][^,.(]*consistency=local[^,.]*/, "");
+  return new Failure(problem.code ?? "unknown", sentence(forUser), { ...problem, status: response.status });
 }
 
 /**
@@ -227,8 +252,9 @@ export const ownedBy = (owner) => ({ owner_type: owner?.type, owner_id: owner?.i
 
 /** The owner in the address of a page. @param {URLSearchParams} params @returns {Owner | undefined} */
 export function ownerIn(params) {
-  const [type, id] = [params.get("owner_type"), params.get("owner_id")];
-  return type && id ? { type, id } : undefined;
+  const [type, id] = [params.get("owner_type") ?? "", params.get("owner_id") ?? ""];
+  // The node refuses half an owner. Dropping it would show somebody else's document.
+  return type || id ? { type, id } : undefined;
 }
 
 /** Identifies a document in its collection. @param {{ id: string, owner?: Owner }} one */

@@ -1,14 +1,16 @@
 // A collection: its newest documents, or what a search finds in it.
 
-import { at, documentKey, Failure, ownedBy, ownerIn, query } from "./api.js";
+import { at, documentKey, Failure, mayWrite, ownedBy, ownerIn, parse, query } from "./api.js";
 import { hasOwnVectors, hasPoints, loadSettings, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
 import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
-import { resting } from "./live.js";
-import { read } from "./reads.js";
+import { hasPassedSince, pollMs, resting } from "./live.js";
+import { parseExactly } from "./metadata.js";
+import { isPoint, payload, pointID, pointName } from "./points.js";
+import { read, sendRead } from "./reads.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
 
@@ -20,8 +22,6 @@ import { usage } from "./usage.js";
 /** @typedef {import("./api.js").SearchResult} SearchResult */
 
 const perPage = 20;
-/** Milliseconds between polls of the collection's status. */
-const pause = 4000;
 /** Milliseconds without a key after which the typed text is searched. */
 const debounce = 200;
 /** The choices for the least relevance of hits. */
@@ -56,6 +56,9 @@ export function collectionPage(name, params, tools) {
   let typos = true;
   /** @type {filters.Condition[]} */
   let conditions = [];
+  /** The conditions of the last request, as they are in the address. */
+  let applied = "";
+  let readAt = 0;
   let filtering = false;
   let busy = true;
   let more = false;
@@ -97,12 +100,12 @@ export function collectionPage(name, params, tools) {
   }
 
   /** The query is in the URL, so that it can be shared and is in the browser's history. */
-  const hash = () =>
+  const hash = (q = text, example = like) =>
     `#/${name}${query({
-      q: text,
-      like: like?.id,
-      ...ownedBy(like?.owner),
-      snippet: like?.index,
+      q,
+      like: example?.id,
+      ...ownedBy(example?.owner),
+      snippet: example?.index,
       mode: mode === "hybrid" ? "" : mode,
       relevance: minRelevance || "",
       typos: typos ? "" : "off",
@@ -133,6 +136,10 @@ export function collectionPage(name, params, tools) {
     request = new AbortController();
     const { signal } = request;
     busy = true;
+    if (!further) {
+      applied = filters.print(conditions);
+      readAt = Date.now();
+    }
     tools.redraw();
     try {
       await (like || text.trim() ? search(further, signal) : browse(further, signal));
@@ -168,7 +175,14 @@ export function collectionPage(name, params, tools) {
   }
 
   /** @param {SearchRequest} json @param {AbortSignal} signal @returns {Promise<SearchResult>} */
-  const find = (json, signal) => read(at(name, "search"), { method: "POST", signal, json });
+  async function find(json, signal) {
+    const response = await sendRead(at(name, "search"), { method: "POST", signal, json });
+    /** @type {SearchResult} */
+    const found = response.json();
+    // Metadata keeps all digits of its numbers. Scores must stay numbers that can be computed with.
+    const exact = parse(response.text, parseExactly).hits;
+    return { ...found, hits: found.hits.map((hit, i) => ({ ...hit, metadata: exact[i].metadata })) };
+  }
 
   /** The fields of every search. */
   function common() {
@@ -223,8 +237,9 @@ export function collectionPage(name, params, tools) {
 
   /** @param {boolean} further @param {AbortSignal} signal */
   async function browse(further, signal) {
-    const owner = filters.owner(conditions);
-    const filter = filters.filter(conditions);
+    const where = filters.parse(applied); // the form may have changed since the first page
+    const owner = filters.owner(where);
+    const filter = filters.filter(where);
     const short = {
       order: "-updated_at",
       limit: perPage,
@@ -233,22 +248,18 @@ export function collectionPage(name, params, tools) {
     };
     const whole = query({ ...short, filter: filter && JSON.stringify(filter) });
     // Proxies refuse a request line of more than 8 KiB, so a long filter goes into the body.
+    const response = await (whole.length <= 7000
+      ? sendRead(at(name, "docs") + whole, { signal })
+      : sendRead(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
     /** @type {import("./api.js").Page<Document>} */
-    const page = await (whole.length <= 7000
-      ? read(at(name, "docs") + whole, { signal })
-      : read(at(name, "list") + query(short), { method: "POST", json: { filter }, signal }));
-    await learnFacts(page.items.filter((one) => !one.title || hasLink(one)), further, signal);
+    const page = parse(response.text, parseExactly);
+    const loaded = await loadFacts(name, page.items.filter((one) => !one.title || hasLink(one)), filter, signal);
+    facts = new Map([...(further ? facts : []), ...loaded]);
     result = undefined;
     cursor = page.next_cursor;
     more = cursor !== undefined;
     documents = further ? [...documents, ...page.items] : page.items;
     learn(page.items);
-  }
-
-  /** @param {(Document | Hit)[]} found @param {boolean} further @param {AbortSignal} signal */
-  async function learnFacts(found, further, signal) {
-    const loaded = await loadFacts(name, found, filters.filter(conditions), signal);
-    facts = new Map([...(further ? facts : []), ...loaded]);
   }
 
   /** Remembers the fields that can be filtered by. @param {(Document | Hit)[]} found */
@@ -261,7 +272,10 @@ export function collectionPage(name, params, tools) {
 
   /** @param {string} field @param {string} value */
   function narrow(field, value) {
-    conditions = [...conditions.filter((c) => c.field !== field), { field, is: "eq", value }];
+    // A document may have several tags, but only one owner.
+    const isReplaced = (/** @type {filters.Condition} */ c) =>
+      c.field === field && (field === filters.ownerField || (c.is === "eq" && c.value === value));
+    conditions = [...conditions.filter((c) => !isReplaced(c)), { field, is: "eq", value }];
     filtering = true;
     go();
   }
@@ -286,10 +300,24 @@ export function collectionPage(name, params, tools) {
     asking = false;
     tools.redraw();
   }
+
+  /** Reads as much as is shown again, once a lifetime in it has ended. */
+  async function dropExpired() {
+    const listed = () => result?.hits ?? documents;
+    const ends = [...listed().map((one) => one.expires_at), ...[...facts.values()].map((fact) => fact.returns_at)];
+    const isIdle = () => !busy && !failure && applied === filters.print(conditions);
+    if (!isIdle() || !ends.some((time) => hasPassedSince(time, readAt))) return;
+    const { length } = listed();
+    await load();
+    while (isIdle() && more && listed().length < length) await load(true);
+  }
+
   void refresh();
   const timer = setInterval(() => {
-    if (!resting() && (!about || about.embedding?.pending || about.indexing)) void refresh();
-  }, pause);
+    if (resting()) return;
+    if (!about || about.embedding?.pending || about.indexing) void refresh();
+    void dropExpired();
+  }, pollMs);
   moved(params);
 
   const form = () =>
@@ -356,7 +384,7 @@ export function collectionPage(name, params, tools) {
               tools.redraw();
             },
           },
-          filtering ? "Hide filters" : "Filters",
+          filtering ? "Hide filters" : `Filters${applied && ` (${filters.parse(applied).length})`}`,
         ),
         h(
           "select",
@@ -376,21 +404,40 @@ export function collectionPage(name, params, tools) {
         ),
       ),
       filtering &&
-        filters.form(conditions, [...fields].sort(), (all, done) => {
+        filters.form(conditions, [...fields].sort(), (all) => {
           conditions = all;
-          if (done && all.every((c) => !c.field || c.value || c.is === "any")) go();
+          if (filters.print(all) !== applied && all.every(filters.isComplete)) go();
           else tools.redraw();
         }),
+      !conditions.every(filters.isComplete) &&
+        filters.print(conditions) !== applied &&
+        h("p.hint", { role: "status" }, "The changed filters apply once each has a field and a value."),
     );
 
+  const mayImport = () => mayWrite(name) && !hasPoints(about);
+  /** @type {import("./hits.js").Controls} */
+  const controls = {
+    narrow,
+    explained,
+    explain,
+    similar: (hit) => hash("", hit),
+    isPoint: (id, content) => isPoint(about, id, content),
+  };
+
   const view = () => [
-    h("h1", null, name),
+    h(
+      "div.bar",
+      null,
+      h("h1", null, name),
+      mayImport() && h("button", { type: "button", onclick: tools.add }, "Import files"),
+    ),
     h("p.sub", null, about && `${summary(about)} · `, owners.button()),
     owners.view(about?.quota),
     about?.embedding && about.embedding.pending > 0 && vectors(about),
     about?.indexing &&
       h("p.note", null, `The text index is being rebuilt: ${Math.floor(about.indexing.done * 100)} %.`),
     about?.suggest_approximate &&
+      mayWrite(name) &&
       h(
         "p.note",
         null,
@@ -420,7 +467,7 @@ export function collectionPage(name, params, tools) {
           "p.like",
           { dir: "auto" },
           "Similar to ",
-          h("a", { href: address(name, like) }, like.id),
+          h("a", { href: address(name, like) }, pointID(like.id)),
           `: ${beginning(like.content.replace(/^(#+ |```.*)/gm, ""))}`,
         ),
       h(
@@ -455,7 +502,7 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0 ? list(name, hits, { narrow, explained, explain }) : h("p.empty", null, advice()),
+      hits.length > 0 ? list(name, hits, controls) : h("p.empty", null, advice()),
     );
   }
 
@@ -510,7 +557,7 @@ export function collectionPage(name, params, tools) {
       if (busy) return h("p.empty", null, "Reading …");
       if (conditions.some((c) => c.field)) return h("p.empty", null, "No document matches the filters.");
       if (hasPoints(about)) return h("p.empty", null, "There are no points here.");
-      return h("p.empty", null, "There are no documents here. Drop files on this page to import them.");
+      return h("p.empty", null, "There are no documents here.", mayImport() && " Drop files on this page to add some.");
     }
     return h(
       "section",
@@ -527,7 +574,8 @@ export function collectionPage(name, params, tools) {
   /** @param {Document} one */
   function row(one) {
     const fact = facts.get(documentKey(one));
-    const title = one.title || headline(fact?.text ?? "") || one.id;
+    const point = isPoint(about, one.id, fact?.text);
+    const title = one.title || (point ? pointName(one.id) : headline(fact?.text ?? "")) || one.id;
     return h(
       "li",
       { key: documentKey(one), class: currentOf(one, facts) ? "former" : "" },
@@ -536,7 +584,8 @@ export function collectionPage(name, params, tools) {
       title !== one.id && !isGenerated(one.id) && h("small", null, one.id),
       one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
       tagButtons(one, narrow),
-      h("small.number", null, `${counted(one.snippet_count, "snippet")} · ${ago(one.updated_at)}`),
+      h("small.number", null, !point && `${counted(one.snippet_count, "snippet")} · `, ago(one.updated_at)),
+      point && payload(one),
     );
   }
 
@@ -550,7 +599,7 @@ export function collectionPage(name, params, tools) {
         h(
           "p",
           null,
-          "Drop files on this page to create it, or go back to ",
+          mayImport() ? "Drop files on this page to create it, or go back to " : "Go back to ",
           h("a", { href: "#/" }, "all collections"),
           ".",
         ),
@@ -560,7 +609,7 @@ export function collectionPage(name, params, tools) {
       "div.empty",
       { role: "alert" },
       h("p", null, error.message),
-      h("button", { type: "button", onclick: () => load() }, "Try again"),
+      error.code !== "invalid_field" && h("button", { type: "button", onclick: () => load() }, "Try again"),
     );
   }
 

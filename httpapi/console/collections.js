@@ -1,9 +1,9 @@
 // The collections that the node has, and how far their embedders are.
 
-import { ask, at, Failure, query } from "./api.js";
+import { access, ask, at, Failure, mayWrite, query } from "./api.js";
 import { h } from "./draw.js";
 import { bytes, count, counted, span } from "./format.js";
-import { live, resting } from "./live.js";
+import { live, pollMs, resting } from "./live.js";
 import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Collection} Collection */
@@ -11,8 +11,6 @@ import { read } from "./reads.js";
 const perPage = 1000;
 /** How many rows are shown at first, and more at a time. */
 const step = 50;
-/** Milliseconds between polls of the progress of embedders. */
-const pause = 4000;
 /** How many collections are polled one by one when the list is too long to fetch again. */
 const most = 10;
 
@@ -75,6 +73,9 @@ async function loadOne(name) {
   return one;
 }
 
+/** Fails with not_found unless the collection exists. It works with an owner's token too. @param {string} name */
+export const probe = (name) => read(at(name, "docs") + query({ limit: 1 }));
+
 /**
  * Reads a collection's settings, also with a token for one owner that may write.
  * @param {string} name @returns {Promise<Collection>}
@@ -83,11 +84,11 @@ export async function loadSettings(name) {
   try {
     return await loadOne(name);
   } catch (error) {
-    if (!(error instanceof Failure) || error.code !== "forbidden") throw error;
+    if (!(error instanceof Failure) || error.code !== "forbidden" || !mayWrite(name)) throw error;
   }
   // Such a token gets the settings only in response to a PUT. An empty one changes nothing, but would create a missing
   // collection, so a read has to succeed first.
-  await ask(at(name, "docs") + query({ limit: 1 }));
+  await probe(name);
   return { ...(await ask(at(name), { method: "PUT", json: {} })), uncounted: true };
 }
 
@@ -153,7 +154,7 @@ export function list(redraw, add) {
   const loop = async () => {
     await load(redraw);
     while (open) {
-      await new Promise((resolve) => setTimeout(resolve, pause));
+      await new Promise((resolve) => setTimeout(resolve, pollMs));
       if (!open || resting()) continue;
       await refresh(found.slice(0, rows).map((one) => one.name));
       redraw();
@@ -195,7 +196,7 @@ export function list(redraw, add) {
         h("h1", { id: "collections" }, "Collections"),
         h("span.total", null, total),
         all.size > 0 && find(),
-        h("button", { type: "button", onclick: add }, "Import files"),
+        mayWrite() && h("button", { type: "button", onclick: add }, "Import files"),
       ),
       failure && failure.code !== "forbidden" && !live.failure && h("p.problem", { role: "alert" }, failure.message),
       // The list needs all shards, but the documents of a healthy one can be read.
@@ -261,23 +262,20 @@ function table(shown) {
 
 /** @param {() => void} add */
 function nothing(add) {
+  const choose = h("button.link", { type: "button", onclick: add }, "choose some");
   return h(
     "div.empty",
     null,
     h("p", null, h("b", null, "There are no collections yet.")),
-    h(
-      "p",
-      null,
-      "Drop text, Markdown or JSON files on this page, or ",
-      h("button.link", { type: "button", onclick: add }, "choose some"),
-      ".",
-    ),
+    mayWrite() && h("p", null, "Drop text, Markdown or JSON files on this page, or ", choose, "."),
   );
 }
 
 /** For a token that may use some collections, but not list them. */
 function byName(/** @type {Failure} */ failure) {
-  const why = failure.code === "forbidden" && "Your token is for some collections or for one owner, so there is no list. ";
+  const links = access.rights?.collections?.map((name) => h("li", null, h("a", { href: `#/${name}` }, name)));
+  if (links) return h("ul.documents", null, links);
+  const why = failure.code === "forbidden" && "Your token is for one owner, so there is no list. ";
   return h(
     "form.byname",
     {

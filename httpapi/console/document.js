@@ -5,16 +5,18 @@
 // the user's text, and the user chooses the place. The page offers only the changes that it can make whole, and asks
 // before one that has further effects.
 
-import { at, documentKey, Failure, newKey, ownedBy, ownerIn, parse, query, send } from "./api.js";
+import { at, documentKey, Failure, mayWrite, newKey, ownedBy, ownerIn, parse, query, send } from "./api.js";
 import { hasPoints, loadSettings } from "./collections.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
 import * as effects from "./effects.js";
-import { hasLink, headline, isGenerated, loadFacts, loadFormerVersions } from "./facts.js";
-import { ago, counted, exactlyAhead, moment, ownerName } from "./format.js";
+import { hasLink, headline, isFact, isGenerated, loadFacts, loadFormerVersions } from "./facts.js";
+import { ago, counted, exactlyAhead, excerpt, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
+import { hasPassedSince, pollMs, resting } from "./live.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 import { isObject, merge, parseExactly, print, userFields } from "./metadata.js";
+import { isPoint, noText, pointID, pointName } from "./points.js";
 import { sendRead } from "./reads.js";
 
 /** @typedef {import("./main.js").Page} Page */
@@ -85,8 +87,8 @@ export function documentPage(collection, id, params, tools) {
   /** Why the settings are unknown. @type {Failure | undefined} */
   let settingsFailure;
   /** A point's program reads the payload and has made the vector, so a change here would leave them out of step. */
-  const mayEdit = () => settings !== undefined && !hasPoints(settings);
-  const mayOnlyRead = () => settingsFailure?.code === "forbidden";
+  const mayEdit = () => mayWrite(collection) && settings !== undefined && !hasPoints(settings);
+  const showsPoint = () => isPoint(settings, id, snippets[0]?.content);
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
@@ -96,6 +98,7 @@ export function documentPage(collection, id, params, tools) {
   /** @type {Failure | undefined} */
   let failure;
   let busy = false;
+  let readAt = 0;
   /** Whether the user wants to see the texts as they are stored, and not as rendered Markdown. */
   let source = false;
   /** Whether the user wants to see all of the metadata, although it is too large for the list. */
@@ -130,6 +133,7 @@ export function documentPage(collection, id, params, tools) {
   /** Reads the document and its first snippets, at least up to `last`. @param {number} [last] */
   async function load(last = Math.max(wanted, snippets.length - 1)) {
     busy = true;
+    readAt = Date.now();
     redraw();
     try {
       for (let reads = 1; !(await read(last, reads === maxTries)); reads++);
@@ -361,7 +365,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Snippet} snippet @param {Document} shown */
   async function removeSnippet(snippet, shown) {
     // A fact without a text would still be current, and hide the facts that it has replaced.
-    if (shown.snippet_count === 1 && shown.metadata.text_sha256) return removeDocument(shown);
+    if (shown.snippet_count === 1 && isFact(shown)) return removeDocument(shown);
     const what = h("bdi", null, excerpt(snippet.content));
     if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, shown)))) return;
     await remove(async () => {
@@ -375,22 +379,33 @@ export function documentPage(collection, id, params, tools) {
   async function removeDocument(shown) {
     const what = [
       h("b", null, h("bdi", null, titleOf(shown))),
-      `\nIt has ${counted(shown.snippet_count, "snippet")}. There is no undo.`,
+      shown.snippet_count > 1 ? `\nIt has ${counted(shown.snippet_count, "snippet")}. ` : "\n",
+      "There is no undo.",
     ];
-    if (!(await confirmDeletion("Delete this document?", what, effects.ofDeleting(collection, shown)))) return;
+    const verb = isFact(shown) ? "Forget" : "Delete";
+    const question = isFact(shown) ? "Forget this fact?" : "Delete this document?";
+    if (!(await confirmDeletion(question, what, effects.ofDeleting(collection, shown), verb))) return;
     await remove(async () => {
-      await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
-      say("Document deleted");
+      if (isFact(shown)) await forget(shown);
+      else await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
+      say(isFact(shown) ? "Fact forgotten" : "Document deleted");
       edit = undefined;
       if (open) location.hash = `#/${collection}`;
     });
   }
 
+  /** Deletes a fact with its history, or a former version without breaking the links. @param {Document} shown */
+  async function forget(shown) {
+    // The call takes no revision, so the page compares it as late as it can.
+    if ((await find()).revision !== shown.revision) throw new Failure("revision_mismatch", changedNow);
+    await send(at(collection, "forget"), { method: "POST", key: newKey(), json: { ids: [id], owner } });
+  }
+
   /** @param {string} question @param {import("./draw.js").Child} what @param {Promise<string[]>} further its effects */
-  async function confirmDeletion(question, what, further) {
+  async function confirmDeletion(question, what, further, verb = "Delete") {
     try {
       const paragraphs = (await further).map((effect) => `\n\n${effect}`);
-      return open && (await confirm(question, [what, paragraphs], "Delete"));
+      return open && (await confirm(question, [what, paragraphs], verb));
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       say(error.message);
@@ -413,6 +428,16 @@ export function documentPage(collection, id, params, tools) {
     }
   }
 
+  /** Reads the document again if it has changed without a write: a lifetime has ended, or a vector has come. */
+  async function poll() {
+    if (!doc || edit || busy || resting()) return;
+    const ends = [doc.expires_at, versions.get(documentKey(doc))?.returns_at];
+    const waiting = settings?.embedder && snippets.find((s) => !s.embedded);
+    const reply = waiting ? await sendRead(pathOf("snippets", waiting.index)).catch(() => undefined) : undefined;
+    const isOutdated = ends.some((time) => hasPassedSince(time, readAt)) || reply?.json().embedded;
+    if (isOutdated && open && !edit) await load();
+  }
+  const timer = setInterval(poll, pollMs);
   void load();
 
   const view = () => {
@@ -469,9 +494,9 @@ export function documentPage(collection, id, params, tools) {
   };
 
   function whyNoEdits() {
+    if (!mayWrite(collection)) return "Your token may only read.";
     if (settings) return "This is a point of Qdrant's API. Change it in its program, which also makes its vector.";
     if (!settingsFailure) return "Reading the collection's settings …";
-    if (mayOnlyRead()) return "Your token may only read.";
     const retry = h("button.link", { type: "button", onclick: () => load() }, "Try again");
     return [`Editing needs the collection's settings. ${settingsFailure.message} `, retry];
   }
@@ -479,7 +504,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Document} now */
   function titleOf(now) {
     if (now.title) return now.title;
-    if (hasPoints(settings)) return `Point ${id.replace(/^#0*(?=\d+$)/, "")}`;
+    if (showsPoint()) return pointName(id);
     return (isGenerated(id) && headline(snippets[0]?.content ?? "")) || id;
   }
 
@@ -516,13 +541,14 @@ export function documentPage(collection, id, params, tools) {
             { type: "button", made: refocus(), onclick: () => changeDetails(now) },
             "Edit title and metadata",
           ),
-        !mayOnlyRead() && h("button.danger", { type: "button", onclick: () => removeDocument(now) }, "Delete"),
+        mayWrite(collection) &&
+          h("button.danger", { type: "button", onclick: () => removeDocument(now) }, isFact(now) ? "Forget" : "Delete"),
       ),
       h(
         "dl.facts",
         null,
         lifetime(now),
-        fact("Id", id),
+        fact("Id", showsPoint() ? pointID(id) : id),
         now.owner && fact("Owner", ownerName(now.owner)),
         fact(
           "Changed",
@@ -539,7 +565,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Document} now */
   function metadataFacts(now) {
     // A point's payload has the text, which the snippet shows below.
-    const isText = (/** @type {unknown} */ value) => hasPoints(settings) && value && value === snippets[0]?.content;
+    const isText = (/** @type {unknown} */ value) => showsPoint() && value !== noText && value === snippets[0]?.content;
     const all = Object.entries(userFields(now.metadata));
     const listed = all.slice(0, mostFields).map(([name, value]) => {
       if (isText(value)) return { name, text: "the text below", tag: "span.quiet" };
@@ -617,16 +643,22 @@ export function documentPage(collection, id, params, tools) {
           s.embedded ? " · embedded" : " · words only",
         ),
         homeless
-          ? action(`Replace snippet ${s.index + 1} with mine`, "Replace with mine", () => saveAt(homeless, s.index, now))
+          ? action(`Replace with mine: snippet ${s.index + 1}`, "Replace with mine", () => saveAt(homeless, s.index, now))
           : mayEdit() && [
               action(`Edit snippet ${s.index + 1}`, "Edit", () => changeText(s.index, now), refocus(s.index)),
-              action(`Delete snippet ${s.index + 1}`, "Delete", () => removeSnippet(s, now)),
+              // A deletion would take its place from the snippet that is being edited.
+              (edit?.index ?? -1) < 0 && action(`Delete snippet ${s.index + 1}`, "Delete", () => removeSnippet(s, now)),
             ],
       ),
-      source || !mayBeMarkdown(doc?.metadata)
-        ? h("p.text", { dir: "auto" }, s.content)
-        : h("div.markdown", null, rendered(s)),
+      body(s, now),
     );
+
+  /** @param {Snippet} s @param {Document} now */
+  function body(s, now) {
+    if (showsPoint() && s.content === noText) return h("p.quiet", null, "The payload has no text.");
+    if (source || !mayBeMarkdown(now.metadata)) return h("p.text", { dir: "auto" }, s.content);
+    return h("div.markdown", null, rendered(s));
+  }
 
   /**
    * The form of an edit.
@@ -731,14 +763,18 @@ export function documentPage(collection, id, params, tools) {
     );
 
   return {
-    title: id,
+    title: pointID(id),
     trail: [
       h("a", { href: `#/${collection}` }, collection),
-      h("a", { href: location.hash, "aria-current": "page", dir: "auto" }, id),
+      h("a", { href: location.hash, "aria-current": "page", dir: "auto" }, pointID(id)),
     ],
     view,
-    dirty: () => edit !== undefined && changed(edit),
+    unsaved: () => {
+      if (!edit || !changed(edit)) return undefined;
+      return edit.index === undefined ? `${edit.after.title}\n\n${edit.after.metadata}` : edit.text;
+    },
     close: () => {
+      clearInterval(timer);
       open = false;
       edit = undefined;
     },
@@ -795,6 +831,3 @@ function withLineEndsOf(base, text) {
     .map((line) => originals.get(line)?.pop() ?? (isWindows ? line.replace("\n", "\r\n") : line))
     .join("");
 }
-
-/** @param {string} text */
-const excerpt = (text, most = 200) => (text.length > most ? `${text.slice(0, most)} …` : text);

@@ -4,8 +4,7 @@
 
 import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { hasOwnVectors, loadSettings } from "./collections.js";
-import { headline, loadFacts, loadFormerVersions } from "./facts.js";
-import { ownerName } from "./format.js";
+import { headline, isFact, loadFacts, loadFormerVersions } from "./facts.js";
 
 /** @typedef {import("./api.js").Document} Document */
 
@@ -61,19 +60,16 @@ export async function onFact(collection, doc) {
 }
 
 /**
- * The effects of deleting a document on the versions that it has replaced.
+ * The effects of forgetting a fact on its other versions.
  * @param {string} collection @param {Document} doc @returns {Promise<string[]>}
  */
 export async function ofDeleting(collection, doc) {
-  const former = await loadFormerVersions(collection, doc);
-  const waiting = former.filter((fact) => fact.waits);
-  const effects = waiting.map((fact) => `“${headline(fact.text)}” becomes current at once.`);
-  if (waiting.length < former.length) {
-    const whose = doc.owner ? ` and the owner ${ownerName(doc.owner)}` : "";
-    effects.push(
-      "Its former versions stay. " +
-        `To delete them too, now or later, use “snipctl doc forget” with the id “${doc.id}”${whose}.`,
-    );
-  }
-  return effects;
+  if (!isFact(doc)) return [];
+  const own = (await loadFacts(collection, [doc])).get(documentKey(doc));
+  if (own?.replaced_by && !own.waits) return ["Only this former version is deleted. The other versions stay."];
+  return (await loadFormerVersions(collection, doc)).map((fact) =>
+    fact.waits || !fact.verbatim
+      ? `“${headline(fact.text)}” becomes current at once.`
+      : `Its former version “${headline(fact.text)}” is deleted too, with all older ones.`,
+  );
 }

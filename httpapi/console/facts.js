@@ -26,6 +26,9 @@ const headlineCharacters = 160;
 /** Internal metadata fields, which identify a fact's text and link its versions. They mean nothing to a user. */
 export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_replaced_text"];
 
+/** Whether a document is a version of a fact. @param {Document} one */
+export const isFact = ({ metadata }) => reservedFields.some((name) => metadata?.[name]);
+
 /** @param {Document | Hit} one */
 export const hasLink = ({ metadata }) => Boolean(metadata?._snipdb_replaced_by);
 
@@ -111,7 +114,7 @@ function outlives(fact, other) {
  * @param {string} collection @param {Document} doc @returns {Promise<Fact[]>}
  */
 export async function loadFormerVersions(collection, doc) {
-  if (!reservedFields.some((name) => doc.metadata?.[name])) return [];
+  if (!isFact(doc)) return [];
   const filter = JSON.stringify({ _snipdb_replaced_by: doc.id });
   /** @type {Fact[]} */
   const former = [];

@@ -1,6 +1,9 @@
-// The conditions that narrow a search or a listing, and the form to set them.
+// The conditions that narrow a search or a listing, and the form to set them. A condition is applied or refused,
+// and never left out.
 
+import { Failure } from "./api.js";
 import { h } from "./draw.js";
+import { parseExactly } from "./metadata.js";
 
 /** @typedef {{ field: string, is: string, value: string }} Condition */
 
@@ -18,62 +21,73 @@ const kinds = {
 };
 
 /** The name that the form has for the owner, which is no metadata. */
-const ownerField = "owner";
+export const ownerField = "owner";
+/** The name that the form has for a field "owner" of the metadata, such as a table's column. */
+const ownerInMetadata = "owner (metadata)";
 
-/** What somebody may mean: "7" is a text, or a number. @param {string} text */
+/** The name of a metadata field in the form. @param {string} name */
+export const metadataField = (name) => (name === ownerField ? ownerInMetadata : name);
+
+/** What somebody may mean: "7" is a text, or a number. @param {string} text @returns {unknown[]} */
 function readings(text) {
-  /** @type {(string | number | boolean)[]} */
-  const all = [text];
-  if (text === "true" || text === "false") all.push(text === "true");
-  else if (text.trim() !== "" && Number.isFinite(Number(text))) all.push(Number(text));
-  return all;
+  if (/^(true|false|-?[1-9]\d*)$/.test(text)) return [text, parseExactly(text)];
+  return text.trim() !== "" && Number.isFinite(Number(text)) ? [text, Number(text)] : [text];
 }
+
+/** @param {Condition} c */
+const isBlank = (c) => !c.field && !c.value;
+
+/** Whether a condition needs no more input. @param {Condition} c */
+export const isComplete = (c) => isBlank(c) || Boolean(c.field && (c.value || c.is === "any"));
 
 /** The filter of the API for the metadata; undefined: none. @param {Condition[]} conditions */
 export function filter(conditions) {
   const all = conditions
-    .filter((c) => c.field && c.field !== ownerField)
-    .map((c) => ({ [c.field]: kinds[c.is]?.filter(c.value) }));
-  if (all.length === 0) return undefined;
-  return all.length === 1 ? all[0] : { $and: all };
+    .filter((c) => !isBlank(c) && c.field !== ownerField)
+    .map(({ field, is, value }) => {
+      if (!field) throw new Failure("invalid_field", `The filter “${value}” has no field. Name one, or remove it.`);
+      if (!Object.hasOwn(kinds, is)) throw new Failure("invalid_field", `Choose a condition for “${field}”.`);
+      return { [field === ownerInMetadata ? ownerField : field]: kinds[is].filter(value) };
+    });
+  return all.length > 1 ? { $and: all } : all[0];
 }
 
 /** The owner that the conditions ask for, written as type/id. @param {Condition[]} conditions */
 export function owner(conditions) {
-  const text = conditions.find((c) => c.field === ownerField)?.value ?? "";
-  const [type = "", ...id] = text.split("/");
-  return type && id.length > 0 ? { type, id: id.join("/") } : undefined;
+  const [first, second] = conditions.filter((c) => c.field === ownerField);
+  if (!first) return undefined;
+  if (second) throw new Failure("invalid_field", "A document has one owner. Keep only one filter on it.");
+  const [, type, id] = /^([^/]+)\/(.+)$/s.exec(first.value) ?? [];
+  if (type && id && first.is === "eq") return { type, id };
+  const advice = `For the field of the metadata, choose “${ownerInMetadata}”.`;
+  throw new Failure("invalid_field", `Name an owner by its type and id, as in “owner is user/ana”. ${advice}`);
 }
 
 /** @param {string | null} text from the address of the page @returns {Condition[]} */
 export function parse(text) {
   try {
-    const all = JSON.parse(text ?? "[]");
-    return Array.isArray(all)
-      ? all.map((c) => ({ field: String(c[0]), is: c[1] in kinds ? c[1] : "eq", value: String(c[2] ?? "") }))
-      : [];
+    /** @type {unknown[][]} */
+    const all = JSON.parse(text || "[]");
+    return all.map(([field, is, value = ""]) => ({ field: String(field), is: String(is), value: String(value) }));
   } catch {
-    return [];
+    // An address that was cut off must not show all documents.
+    return [{ field: "", is: "eq", value: text ?? "" }];
   }
 }
 
 /** @param {Condition[]} conditions */
 export function print(conditions) {
-  const whole = conditions.filter((c) => c.field);
-  return whole.length > 0 ? JSON.stringify(whole.map((c) => [c.field, c.is, c.value])) : "";
+  const given = conditions.filter((c) => !isBlank(c));
+  return given.length > 0 ? JSON.stringify(given.map((c) => [c.field, c.is, c.value])) : "";
 }
 
 /**
  * The form. `change` gets the conditions after each change.
- * @param {Condition[]} conditions @param {string[]} fields @param {(all: Condition[], done: boolean) => void} change
+ * @param {Condition[]} conditions @param {string[]} fields @param {(all: Condition[]) => void} change
  */
 export function form(conditions, fields, change) {
-  /** @param {number} i @param {Partial<Condition>} part @param {boolean} [done] */
-  const set = (i, part, done = true) =>
-    change(
-      conditions.map((c, j) => (i === j ? { ...c, ...part } : c)),
-      done,
-    );
+  /** @param {number} i @param {Partial<Condition>} part */
+  const set = (i, part) => change(conditions.with(i, { ...conditions[i], ...part }));
   return h(
     "fieldset.filters",
     null,
@@ -81,7 +95,7 @@ export function form(conditions, fields, change) {
     h(
       "datalist",
       { id: "fields" },
-      [ownerField, ...fields].map((name) => h("option", { key: name, value: name })),
+      [ownerField, ...fields.map(metadataField)].map((name) => h("option", { key: name, value: name })),
     ),
     conditions.map((c, i) =>
       h(
@@ -95,7 +109,10 @@ export function form(conditions, fields, change) {
           spellcheck: "false",
           autocomplete: "off",
           made: (/** @type {HTMLInputElement} */ field) => !c.field && field.focus(),
-          onchange: (event) => set(i, { field: event.currentTarget.value.trim() }),
+          onchange: (event) => {
+            const field = event.currentTarget.value.trim();
+            set(i, { field, is: field === ownerField ? "eq" : c.is });
+          },
         }),
         c.field === ownerField
           ? h("span", null, "is")
@@ -122,11 +139,7 @@ export function form(conditions, fields, change) {
           {
             type: "button",
             "aria-label": `Remove the condition on ${c.field || "no field"}`,
-            onclick: () =>
-              change(
-                conditions.filter((_, j) => j !== i),
-                true,
-              ),
+            onclick: () => change(conditions.toSpliced(i, 1)),
           },
           "Remove",
         ),
@@ -134,7 +147,7 @@ export function form(conditions, fields, change) {
     ),
     h(
       "button.plain",
-      { type: "button", onclick: () => change([...conditions, { field: "", is: "eq", value: "" }], false) },
+      { type: "button", onclick: () => change([...conditions, { field: "", is: "eq", value: "" }]) },
       "Add a condition",
     ),
   );

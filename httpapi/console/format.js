@@ -9,6 +9,9 @@ export const count = (n) => plain.format(n);
 /** "1 document", "2 documents". @param {number} n @param {string} one @param {string} [many] */
 export const counted = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 
+/** The beginning of a text. @param {string} text */
+export const excerpt = (text, most = 200) => (text.length > most ? `${text.slice(0, most)} …` : text);
+
 /** agent/a1. @param {import("./api.js").Owner} owner */
 export const ownerName = (owner) => `${owner.type}/${owner.id}`;
 

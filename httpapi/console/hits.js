@@ -2,9 +2,12 @@
 
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
+import { metadataField, ownerField } from "./filter.js";
 import { headline, isGenerated, reservedFields, tagsOf } from "./facts.js";
 import { ago, ahead, moment, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
+import { isObject } from "./metadata.js";
+import { noText, payload, pointName } from "./points.js";
 import { explanation, relevance } from "./scores.js";
 
 /** @typedef {import("./api.js").Hit} Hit */
@@ -159,7 +162,6 @@ function passage(hit, text, split) {
 
 /** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
 function place(hit, split) {
-  if (isNameless(hit)) return false; // its headings are its name
   const { page = hit.page, headings } = read(hit);
   const line = lineOf(hit);
   const name = hit.title || hit.id;
@@ -181,17 +183,18 @@ function place(hit, split) {
 
 /**
  * Caches the texts of hits, because the page is drawn again with every key and every poll of the cluster's status.
- * @type {WeakMap<Hit, import("./draw.js").Child>}
+ * @type {WeakMap<Hit, import("./draw.js").Child[]>}
  */
 const texts = new WeakMap();
 
-/** @param {Hit} hit */
-function textOf(hit) {
+/** @param {Hit} hit @param {boolean} isNamedByHeadings */
+function textOf(hit, isNamedByHeadings) {
   if (!texts.has(hit)) {
     const split = wordSplitter(hit);
     texts.set(hit, [place(hit, split), passage(hit, read(hit).text, split)]);
   }
-  return texts.get(hit);
+  const [where, text] = texts.get(hit) ?? [];
+  return [!isNamedByHeadings && where, text];
 }
 
 /** @param {string} text */
@@ -241,21 +244,23 @@ export function lifetime(collection, one, facts) {
 }
 
 /**
- * What the list of hits needs of its page. `explained` has the keys of the hits whose numbers are shown.
+ * What the list of hits needs of its page. `explained` has the keys of the hits whose numbers are shown, and
+ * `similar` returns the address of "More like this".
  * @typedef {{
  *   narrow: (field: string, value: string) => void, explained: Set<string>, explain: (key: string) => void,
+ *   similar: (hit: Hit) => string, isPoint: (id: string, text: string) => boolean,
  * }} Controls
  */
 
 /** @param {string} collection @param {Hit[]} hits @param {Controls} controls */
-export function list(collection, hits, { narrow, explained, explain }) {
+export function list(collection, hits, { narrow, explained, explain, similar, isPoint }) {
   /** @param {Hit} hit */
   function item(hit) {
     const key = `${documentKey(hit)}/${hit.index}`;
-    const { name, isText } = nameOf(hit);
+    const point = !hit.title && isPoint(hit.id, hit.content);
+    const { name, isText } = point ? { name: pointName(hit.id), isText: false } : nameOf(hit);
     const href = address(collection, hit);
-    const similar = `#/${collection}${query({ like: hit.id, ...ownedBy(hit.owner), snippet: hit.index })}`;
-    const label = isText || isNameless(hit) ? marking(wordSplitter(hit))(name) : name;
+    const label = !point && (isText || isNameless(hit)) ? marking(wordSplitter(hit))(name) : name;
     return h(
       "li",
       { key },
@@ -264,14 +269,14 @@ export function list(collection, hits, { narrow, explained, explain }) {
         null,
         lifetime(collection, hit, new Map()),
         name && h("h3", { dir: "auto", class: isText ? "" : nameClass(hit) }, h("a.hit", { href }, label)),
-        !isText && textOf(hit),
+        point && hit.content === noText ? payload(hit) : !isText && textOf(hit, !point && isNameless(hit)),
         tags(hit, narrow),
       ),
       h(
         "div.why",
         null,
         relevance(hit, explained.has(key), () => explain(key)),
-        h("p", null, h("a", { href: similar }, "More like this"), !name && [" · ", h("a.hit", { href }, "Open")]),
+        h("p", null, h("a", { href: similar(hit) }, "More like this"), !name && [" · ", h("a.hit", { href }, "Open")]),
       ),
       explained.has(key) && explanation(hit),
     );
@@ -286,16 +291,15 @@ export function list(collection, hits, { narrow, explained, explain }) {
  */
 function tags(hit, narrow) {
   const { owner, metadata } = hit;
-  const hidden = [...reservedFields, "tags", owner && "owner"];
-  const simple = Object.entries(metadata ?? {}).filter(
-    ([field, value]) =>
-      typeof value !== "object" && String(value).length <= 40 && !hidden.includes(field) && value !== hit.content,
-  );
-  if (owner) simple.unshift(["owner", ownerName(owner)]);
-  const buttons = [
-    ...tagButtons(hit, narrow),
-    ...simple.slice(0, mostTags).map(([field, value]) => tagButton(field, String(value), `${field}: ${value}`, narrow)),
-  ];
+  const hidden = [...reservedFields, "tags"];
+  const simple = Object.entries(metadata ?? {}).flatMap(([name, value]) => {
+    const isSimple = value !== null && !isObject(value) && !Array.isArray(value);
+    if (!isSimple || hidden.includes(name) || value === hit.content) return [];
+    const text = typeof value === "string" ? value : JSON.stringify(value);
+    return text.length <= 40 ? [tagButton(metadataField(name), text, `${name}: ${text}`, narrow)] : [];
+  });
+  if (owner) simple.unshift(tagButton(ownerField, ownerName(owner), `owner: ${ownerName(owner)}`, narrow));
+  const buttons = [...tagButtons(hit, narrow), ...simple.slice(0, mostTags)];
   const time = times(hit);
   return (buttons.length > 0 || time) && h("div.tags", null, buttons, time);
 }

@@ -1,7 +1,7 @@
 // The window that imports files into a collection. It uploads each file as it is, and the node parses it.
 
-import { ask, at, Failure, newKey, query, sentence } from "./api.js";
-import { collections, hasOwnVectors, hasPoints, loadSettings } from "./collections.js";
+import { access, ask, at, Failure, newKey, query, sentence } from "./api.js";
+import { collections, hasOwnVectors, hasPoints, loadSettings, probe } from "./collections.js";
 import { confirm, dialog } from "./dialog.js";
 import { h } from "./draw.js";
 import { chosen } from "./files.js";
@@ -43,7 +43,16 @@ export function importing(collection, files, tools) {
   let step = "choose";
   /** Whether a new collection gets ids per owner. */
   let perOwner = false;
-  const isNew = () => collection !== "" && !collections.all.has(collection);
+  /** The name that the node has last reported as unused. @type {string | undefined} */
+  let unused;
+  const isNew = () => collection === unused;
+  /** Not every token can list the collections, so this asks the node. @param {string} name */
+  async function lookUp(name) {
+    const failure = name && (await probe(name).catch((error) => error));
+    if (name === collection) unused = failure?.code === "not_found" ? name : undefined;
+    tools.redraw();
+  }
+  void lookUp(collection);
   /** Whether to delete the documents of earlier uploads that the files no longer have. */
   let sync = false;
   let sent = 0;
@@ -110,7 +119,8 @@ export function importing(collection, files, tools) {
       settings = await loadSettings(collection);
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
-      if (error.code !== "not_found") refusal = error.message;
+      if (error.code === "not_found") unused = collection;
+      else refusal = error.message;
       return !refusal;
     }
     if (hasPoints(settings)) {
@@ -213,6 +223,10 @@ export function importing(collection, files, tools) {
     tools.close();
   };
 
+  /** @param {import("./draw.js").Props} kind */
+  const picker = (kind) =>
+    h("input", { type: "file", ...kind, onchange: (event) => void chosen(event.currentTarget.files).then(add) });
+
   const choose = () => {
     const sizes = [...found].map(([path, file]) => ({ path, text: bytes(file.size) }));
     return h(
@@ -228,12 +242,9 @@ export function importing(collection, files, tools) {
         null,
         h("span", null, h("b", null, "Choose files"), " or drop them on the page"),
         h("small", null, "Markdown, text, PDF, Word, Excel, HTML, CSV, JSON, e-mail, source code and more"),
-        h("input", {
-          type: "file",
-          multiple: true,
-          onchange: (event) => add(chosen(event.currentTarget.files)),
-        }),
+        picker({ multiple: true }),
       ),
+      h("label.drop.folder", null, h("b", null, "Choose a folder"), picker({ webkitdirectory: true })),
       sizes.length > 0 && remarks("ul.files", sizes),
       problems("Files with the same name", superseded),
       problems("Left out", whySkipped()),
@@ -243,7 +254,7 @@ export function importing(collection, files, tools) {
       h(
         "datalist",
         { id: "names" },
-        [...collections.all.keys()].slice(0, 1000).map((name) => h("option", { key: name, value: name })),
+        (access.rights?.collections ?? [...collections.all.keys()].slice(0, 1000)).map((value) => h("option", { value })),
       ),
       h("input", {
         id: "into",
@@ -257,7 +268,7 @@ export function importing(collection, files, tools) {
         autocomplete: "off",
         oninput: (event) => {
           collection = event.currentTarget.value.trim();
-          tools.redraw();
+          void lookUp(collection);
         },
       }),
       h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced whole, with their vectors."),

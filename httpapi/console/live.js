@@ -1,6 +1,6 @@
 // The status of the node and its cluster, polled every two seconds while the page is visible.
 
-import { access, ask, Failure, query, send } from "./api.js";
+import { access, Failure, loadRights, send } from "./api.js";
 import { counters, rates } from "./metrics.js";
 import { beginOutage } from "./reads.js";
 
@@ -34,6 +34,7 @@ const families = ["snipdb_httpapi_request_duration_seconds", "snipdb_fsm_command
 
 /** Polls once. */
 async function refresh() {
+  await loadRights();
   try {
     if (live.hidden) {
       // Asking for the status again would only fill the node's log with refusals.
@@ -69,6 +70,18 @@ async function refresh() {
 /** Whether polling should pause: the page is hidden, a token is needed, or the last request failed. */
 export const resting = () => document.hidden || access.needed || live.failure !== undefined;
 
+/** Milliseconds between the polls of a page. */
+export const pollMs = 4000;
+
+/**
+ * Whether a time has come since a page was read. One more poll counts, in case the node's clock is a little behind.
+ * @param {string | undefined} time @param {number} readAt
+ */
+export function hasPassedSince(time, readAt) {
+  const ms = Date.parse(time ?? "");
+  return readAt - pollMs < ms && ms <= Date.now();
+}
+
 /** Starts polling, and calls `redraw` after every response. @param {() => void} redraw */
 export function watch(redraw) {
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -85,5 +98,4 @@ export function watch(redraw) {
   };
   document.addEventListener("visibilitychange", turn);
   void turn();
-  return turn;
 }

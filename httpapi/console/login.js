@@ -3,21 +3,23 @@
 import { access } from "./api.js";
 import { h } from "./draw.js";
 
-/** @param {() => void} retry */
-export function login(retry) {
+/** @param {(token: string) => void} signIn @param {string} [unsaved] what the user was writing when the token ended */
+export function login(signIn, unsaved) {
   return h(
     "form.login",
     {
       onsubmit: (event) => {
         event.preventDefault();
         const field = /** @type {HTMLInputElement} */ (document.getElementById("token"));
-        access.token = field.value.trim();
-        access.needed = false;
-        retry();
+        signIn(field.value.trim());
       },
     },
     h("h1", null, "This cluster needs a token"),
     access.refusal && h("p.problem", { role: "alert" }, access.refusal),
+    unsaved && [
+      h("label", { for: "unsaved" }, "This text isn't saved. Copy it before you sign in."),
+      h("textarea", { id: "unsaved", value: unsaved, readonly: true, rows: 6 }),
+    ],
     h("label", { for: "token" }, "Token"),
     h("input", {
       id: "token",

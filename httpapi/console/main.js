@@ -1,6 +1,6 @@
 // The frame of the console: which page is shown, what is around it, and the keys that work everywhere.
 
-import { access } from "./api.js";
+import { access, loadRights, mayWrite } from "./api.js";
 import { collectionPage } from "./collection.js";
 import * as dialogs from "./dialog.js";
 import { documentPage } from "./document.js";
@@ -8,7 +8,7 @@ import { draw, h } from "./draw.js";
 import { dropped } from "./files.js";
 import { homePage } from "./home.js";
 import { importing } from "./import.js";
-import { live, watch } from "./live.js";
+import { watch } from "./live.js";
 import { login } from "./login.js";
 import { lost, state } from "./nodes.js";
 import { outage } from "./reads.js";
@@ -16,10 +16,10 @@ import { outage } from "./reads.js";
 /** @typedef {import("./draw.js").Child} Child */
 /**
  * A page. `trail` names its place in the header, `search` goes to its search field, and `moved` gets the new
- * parameters of its address.
+ * parameters of its address. `unsaved` returns what the user has written and not yet saved.
  * @typedef {{
  *   title: string, trail: Child[], view: () => Child, search?: () => void, close?: () => void,
- *   moved?: (params: URLSearchParams) => void, dirty?: () => boolean,
+ *   moved?: (params: URLSearchParams) => void, unsaved?: () => string | undefined,
  * }} Page
  */
 /**
@@ -67,6 +67,7 @@ let open;
 
 /** Opens the window that imports files. @param {import("./files.js").Dropped[]} [files] */
 function add(files = []) {
+  if (!mayWrite()) return say("Your token may only read.");
   if (open) return void open.add(files);
   const close = () => {
     open = undefined;
@@ -84,15 +85,19 @@ let place = { path: [], params: new URLSearchParams(), hash: "" };
 /** @type {Page | undefined} */
 let page;
 
+const isDirty = () => page?.unsaved?.() !== undefined;
+const mayLeave = async () =>
+  !isDirty() || dialogs.confirm("Leave without saving?", "What you changed would be lost.", "Leave");
+
 /** Shows the page of the address. @param {boolean} [anew] even if it is shown already */
 async function route(anew = false) {
   const { hash } = location;
-  if (page?.dirty?.() && hash !== place.hash) {
+  if (page && isDirty() && hash !== place.hash) {
     const next = hash;
     history.replaceState(null, "", place.hash || "#/");
-    if (!(await dialogs.confirm("Leave without saving?", "What you changed would be lost.", "Leave"))) return;
+    if (!(await mayLeave())) return;
     history.pushState(null, "", next);
-    page.dirty = undefined;
+    page.unsaved = undefined;
     return route();
   }
   const [path = "", query] = hash.replace(/^#\/?/, "").split("?");
@@ -127,12 +132,14 @@ function decode(part) {
 
 /** @returns {Child[]} */
 function frame() {
-  document.title = page?.title ? `${page.title} · snipdb` : "snipdb";
+  // Without a valid token, nothing of the last one's page is shown.
+  const shown = access.needed ? undefined : page;
+  document.title = shown?.title ? `${shown.title} · snipdb` : "snipdb";
   return [
     h("a.skip", { href: "#main", onclick: skip }, "Skip to the content"),
     h(
       "header",
-      { class: page?.trail.length ? "deep" : "" },
+      { class: shown?.trail.length ? "deep" : "" },
       h(
         "a.brand",
         { href: "#/", "aria-label": "snipdb, start page" },
@@ -142,20 +149,20 @@ function frame() {
       h(
         "nav",
         { "aria-label": "Place" },
-        (page?.trail ?? []).map((part, i) => h("span", { key: String(i) }, part)),
+        (shown?.trail ?? []).map((part, i) => h("span", { key: String(i) }, part)),
       ),
       health(),
-      access.token !== "" && h("button.plain", { type: "button", onclick: signOut }, "Sign out"),
+      access.token !== "" && h("button.plain", { type: "button", onclick: () => restart("") }, "Sign out"),
     ),
     h(
       "main",
       { id: "main", tabindex: -1 },
-      access.needed ? login(signedIn) : [lost() || localData(), h("div", { key: place.path.join("/") }, page?.view())],
+      access.needed
+        ? login(restart, page?.unsaved?.())
+        : [lost() || localData(), h("div", { key: place.path.join("/") }, page?.view())],
     ),
-    h("p.message", { role: "status", class: message ? "on" : "" }, message),
-    open?.view(),
+    shown && [h("p.message", { role: "status", class: message ? "on" : "" }, message), open?.view(), dialogs.asked()],
     helping && help(),
-    dialogs.asked(),
   ];
 }
 
@@ -186,20 +193,19 @@ function skip(event) {
   document.getElementById("main")?.focus();
 }
 
-function signOut() {
-  access.token = "";
-  location.reload(); // so that nothing of what it showed is left
-}
-
-function signedIn() {
-  live.hidden = false;
-  again();
-  refresh();
+/** Loads the console anew with another token, so that nothing is left of what it knew. @param {string} token */
+async function restart(token) {
+  if (!access.needed && !(await mayLeave())) return;
+  if (page) page.unsaved = undefined;
+  // The address may hold the last user's search. A link that has led to the first sign-in is followed.
+  if (access.rights) history.replaceState(null, "", "#/");
+  access.token = token;
+  location.reload();
 }
 
 /** Reads the page again, unless somebody is writing there. */
 function refresh() {
-  if (page?.dirty?.()) redraw();
+  if (isDirty()) redraw();
   else void route(true);
 }
 
@@ -258,10 +264,12 @@ function onDrag(event) {
 }
 
 outage.changed = () => (outage.active ? redraw() : refresh());
-const again = watch(redraw);
 addEventListener("hashchange", () => route());
 addEventListener("keydown", onKey);
-addEventListener("beforeunload", (event) => page?.dirty?.() && event.preventDefault());
+addEventListener("beforeunload", (event) => isDirty() && event.preventDefault());
 for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, onDrag);
 dialogs.connect(redraw);
+redraw();
+await loadRights();
+watch(redraw);
 void route();

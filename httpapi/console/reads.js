@@ -20,7 +20,7 @@ export async function sendRead(path, options = {}) {
     try {
       return await send(path, { ...options, signal });
     } catch (error) {
-      if (error instanceof Failure && error.code === "no_leader") void beginOutage(path, options);
+      if (error instanceof Failure && ["no_leader", "behind"].includes(error.code)) void beginOutage(path, options);
       if (!outage.active || options.signal?.aborted) throw error;
     }
   }

@@ -2,6 +2,7 @@
 
 import { access, at } from "./api.js";
 import { h } from "./draw.js";
+import { isObject } from "./metadata.js";
 
 /** @typedef {import("./api.js").SearchRequest} SearchRequest */
 
@@ -32,8 +33,8 @@ function curl(collection, request) {
  */
 function literal(value, yes = "true", no = "false") {
   if (typeof value === "boolean") return value ? yes : no;
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map((each) => literal(each, yes, no)).join(", ")}]`;
+  if (!isObject(value)) return JSON.stringify(value);
   const fields = Object.entries(value).map(([name, each]) => `${literal(name)}: ${literal(each, yes, no)}`);
   return `{${fields.join(", ")}}`;
 }

@@ -6,63 +6,8 @@
 // The node has an embedder "a", whose model "a" has 3 dimensions.
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { launch } from "./browser.js";
-import { check, complaints, open, see, shown } from "./pages.js";
-
-const [executablePath, url, rootToken] = process.argv.slice(2);
-const browser = await launch(executablePath);
-
-/** Returns the response's text. A body that is a string is sent as it is, so that its numbers aren't rounded. */
-async function request(token, method, path, body) {
-  const response = await fetch(url + path, {
-    method,
-    headers: { "Content-Type": "application/json", Authorization: `Bearer ${token}` },
-    body: typeof body === "string" ? body : body && JSON.stringify(body),
-  });
-  const text = await response.text();
-  assert.ok(response.ok, `${method} ${path}: ${text}`);
-  return text;
-}
-
-const asRoot = async (...args) => JSON.parse(await request(rootToken, ...args));
-
-const ana = { type: "user", id: "ana" };
-const anasToken = async (role) => (await asRoot("POST", "/v1/tokens", { role, owner: ana })).token;
-
-/** Signs in, and returns what a scenario needs. The names of the user's collections begin with `prefix`. */
-async function signIn(token, prefix) {
-  const page = await open(browser, url);
-  await page.getByLabel("Token").fill(token);
-  await page.keyboard.press("Enter");
-  await shown(page, "Collections");
-  const button = (name) => page.getByRole("button", { name, exact: true });
-  const question = page.locator("dialog[aria-labelledby=question-title]");
-  return {
-    page,
-    token,
-    prefix,
-    button,
-    api: async (...args) => JSON.parse(await request(token, ...args)),
-    /** Loads a page anew, so that nothing of the one before can be taken for it. */
-    async go(place, heading) {
-      await page.goto("about:blank");
-      await page.goto(`${url}/#/${place}`);
-      await shown(page, heading);
-    },
-    async save(text) {
-      await button("Edit snippet 1").click();
-      await page.getByLabel("Text of snippet 1").fill(text);
-      await button("Save").click();
-    },
-    saved: () => page.locator("[aria-label='Edit snippet 1']:focus").waitFor(),
-    async answer(warning, choice) {
-      await question.getByText(warning).waitFor();
-      await question.getByRole("button", { name: choice }).click();
-      await question.waitFor({ state: "detached" });
-    },
-    offers: () => page.locator("article button:not(.plain), section.snippet button").allInnerTexts(),
-  };
-}
+import { check, complaints, see, shown } from "./pages.js";
+import { ana, anasToken, asRoot, browser, request, rootToken, signIn } from "./users.js";
 
 /** Starts the import of a file into the collection of the page. */
 async function importFile({ page, button }) {
@@ -96,6 +41,7 @@ async function points(user) {
   for (const word of ["Refunds", "fiev", "Parcels", "Repairs"]) assert.equal(hits.split(word).length, 2, hits);
   assert.doesNotMatch(hits, /#|\*\*/);
   assert.equal(await page.locator("a.hit").count(), 3);
+  assert.match(hits, /Point 7/);
   await check(page, "the hits of points");
   await importFile(user);
   await see(page, "holds points of Qdrant's API");
@@ -202,13 +148,13 @@ async function lifetimes(user) {
   await page.getByLabel("Text of snippet 1").fill("Ana lives in Porto.");
   await button("Cancel").click();
   await button("Delete snippet 1").click();
-  await answer("Delete this document?", "Cancel"); // a fact has no use without its text
+  await answer("Forget this fact?", "Cancel"); // a fact has no use without its text
   assert.deepEqual((await recall()).map((fact) => fact.id), [rome.id]);
 
   await go(`${name}/${rome.id}`, "Ana is in Rome.");
   const details = await page.locator("dl.facts").innerText();
   assert.match(details, /Expires\s+in 5 days.*\s+Then current again\s+.*Porto.\s+Id/);
-  await button("Delete").click();
+  await button("Forget").click();
   await answer("“Ana lives in Porto.” becomes current at once.", "Cancel");
   await button("Delete snippet 1").click();
   await answer("“Ana lives in Porto.” becomes current at once.", "Cancel");
@@ -253,6 +199,125 @@ async function exactValues(user) {
   assert.equal(JSON.parse(await stored()).snippets[0].content, "one\r\ntwo\nfour");
 }
 
+/** A second writer changes the snippets during an edit. Nothing is stored until the user has chosen a place. */
+async function secondWriter(user) {
+  const { page, go, button } = user;
+  const name = `${user.prefix}-shared`;
+  const path = `/v1/collections/${name}/docs/chat`;
+  const other = (content) => asRoot("PUT", path, { owner: ana, content });
+  const stored = async () => (await asRoot("GET", path)).snippets.map((s) => s.content);
+  const present = () => page.locator("section.snippet p").allInnerTexts();
+  async function edit(before, number, meanwhile) {
+    await other(before);
+    await go(`${name}/chat?snippet=${number - 1}`, "chat");
+    await button(`Edit snippet ${number}`).click();
+    await page.getByLabel(`Text of snippet ${number}`).fill("<b>mine</b>");
+    await other(meanwhile);
+    await button("Save").click();
+  }
+  await asRoot("PUT", `/v1/collections/${name}`, { embedder: "" });
+  const many = Array(101).fill("ok");
+  for (const [before, number, meanwhile, choice, after] of [
+    [["ok", "Book?", "ok"], 3, ["ok", "Book?", "no"], 3, ["ok", "Book?", "<b>mine</b>"]],
+    [["ok", "Book?", "ok"], 3, ["ok", "ok"], 2, ["ok", "<b>mine</b>"]],
+    [["ok", "ok"], 1, ["ok"], "end", ["ok", "<b>mine</b>"]],
+    [["Alpha", "Beta", "Gamma"], 1, ["Beta", "Gamma", "Delta"], "end", ["Beta", "Gamma", "Delta", "<b>mine</b>"]],
+    [["Alpha"], 1, ["Alfa", "Beta"], 1, ["<b>mine</b>", "Beta"]],
+    // The page has shown only the first 100, which look the same after the deletion of one.
+    [many, 100, many.slice(1), 99, many.slice(1).with(98, "<b>mine</b>")],
+  ]) {
+    await edit(before, number, meanwhile);
+    await see(page, "Choose its place.");
+    assert.deepEqual(await present(), meanwhile);
+    assert.equal(await page.getByLabel("Your text").inputValue(), "<b>mine</b>");
+    assert.deepEqual(await stored(), meanwhile);
+    await button(choice === "end" ? "Add at the end" : `Replace with mine: snippet ${choice}`).click();
+    await see(page, "Saved");
+    await page.getByLabel("Your text").waitFor({ state: "detached" });
+    assert.deepEqual(await stored(), after);
+  }
+
+  // A choice is for the version on the page.
+  await edit(["Alpha", "Beta"], 2, ["Beta", "Gamma"]);
+  await see(page, "Choose its place.");
+  await check(page, "a conflict");
+  await page.getByLabel("Your text").press("Control+Enter"); // chooses nothing
+  await other(["Gamma"]);
+  await button("Replace with mine: snippet 1").click();
+  await see(page, "The document has changed again.");
+  assert.deepEqual([await stored(), await present()], [["Gamma"], ["Gamma"]]);
+
+  // A snippet that is added at the end moves none.
+  await edit(["ok", "ok"], 2, ["ok", "ok", "Bye"]);
+  await page.locator("[aria-label='Edit snippet 2']:focus").waitFor();
+  assert.deepEqual(await stored(), ["ok", "<b>mine</b>", "Bye"]);
+
+  // A deletion doesn't take an equal text for the snippet that the user has chosen.
+  await other(["ok", "Book?", "ok"]);
+  await go(`${name}/chat`, "chat");
+  await button("Delete snippet 1").click();
+  await other(["ok", "Book?"]);
+  await user.answer("Delete this snippet?", "Delete");
+  await see(page, "Somebody changed the document just now");
+  assert.deepEqual(await stored(), ["ok", "Book?"]);
+}
+
+/** An edit of title and metadata sends only the fields that the user has touched. */
+async function touchedFields({ page, go, button, prefix }) {
+  const path = `/v1/collections/${prefix}-shared/docs/plan`;
+  const metadata = { status: "draft", review: { by: "ana", round: 1 } };
+  const approved = { metadata: { status: "approved", review: { by: "ben" } } };
+  const review = { by: "ben", round: 1 };
+  for (const [title, changes, meanwhile, choice, after] of [
+    ["Mine", {}, approved, "", ["Mine", { status: "approved", review }]],
+    ["Plan", { status: "done" }, { title: "Theirs" }, "", ["Theirs", { ...metadata, status: "done" }]],
+    ["Plan", { review: { by: "ana" } }, approved, "", ["Plan", { status: "approved", review: { by: "ben" } }]],
+    ["Mine", { status: "done" }, approved, "Keep theirs", ["Mine", { status: "approved", review }]],
+    ["Mine", { status: undefined }, approved, "Replace them with mine", ["Mine", { review }]],
+  ]) {
+    await asRoot("PUT", path, { owner: ana, title: "Plan", content: "x", metadata });
+    await go(`${prefix}-shared/plan`, "Plan");
+    await button("Edit title and metadata").click();
+    await page.getByLabel("Title", { exact: true }).fill(title);
+    await page.getByLabel("Metadata, as JSON").fill(JSON.stringify({ ...metadata, ...changes }));
+    await asRoot("PATCH", path, meanwhile);
+    await button("Save").click();
+    if (choice) {
+      assert.equal(await page.locator(".theirs .text").innerText(), 'metadata.status: "approved"');
+      await button(choice).click();
+    }
+    await shown(page, after[0]);
+    const stored = await asRoot("GET", path);
+    assert.deepEqual([stored.title, stored.metadata], after);
+  }
+}
+
+async function forgetting({ page, api, go, button, answer, prefix }) {
+  const name = `${prefix}-jobs`;
+  const path = `/v1/collections/${name}`;
+  const remember = (text, old) => api("POST", `${path}/remember`, { text, replaces: old && [old.id] });
+  const stored = async () => (await api("GET", `${path}/docs`)).items.map(({ id }) => id).sort();
+  await asRoot("PUT", path, { ids: "per_owner", embedder: "" });
+  const baker = await remember("Ana is a baker.");
+  const pilot = await remember("Ana is a pilot.", baker);
+  const nurse = await remember("Ana is a nurse.", pilot);
+  await go(`${name}/${nurse.id}`, "Ana is a nurse.");
+  await button("Forget").click();
+  await page.getByRole("dialog").getByText("Ana is a nurse.").waitFor();
+  const teacher = await remember("Ana is a teacher.", nurse);
+  await answer("Its former version “Ana is a pilot.” is deleted too", "Forget");
+  await see(page, "Somebody changed the document just now");
+  await button("Forget").click();
+  await answer("Only this former version is deleted.", "Forget");
+  await shown(page, name);
+  assert.deepEqual(await stored(), [baker.id, pilot.id, teacher.id].sort());
+  await go(`${name}/${teacher.id}`, "Ana is a teacher.");
+  await button("Forget").click();
+  await answer("Its former version “Ana is a pilot.” is deleted too", "Forget");
+  await shown(page, name);
+  assert.deepEqual(await stored(), []);
+}
+
 /** An owner's token gets the settings with a PUT, which must not create what the user only looks for. */
 async function missingCollection({ page, go, prefix }) {
   await go(`${prefix}-typo`, `${prefix}-typo`);
@@ -262,20 +327,18 @@ async function missingCollection({ page, go, prefix }) {
   assert.ok(!items.some((one) => one.name === `${prefix}-typo`));
 }
 
+const scenarios = [
+  points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, touchedFields, forgetting,
+  missingCollection,
+];
 for (const [token, prefix] of [
   [rootToken, "root"],
   [await anasToken("write"), "ana"],
 ]) {
   const user = await signIn(token, prefix);
-  for (const scenario of [points, ownVectors, embeddersVectors, lifetimes, exactValues, missingCollection])
-    await scenario(user);
+  for (const scenario of scenarios) await scenario(user);
   await user.page.context().close();
 }
-
-const reader = await signIn(await anasToken("read"), "ana");
-await reader.go("ana-own/faq", "faq");
-await see(reader.page, "Your token may only read.");
-assert.deepEqual(await reader.offers(), []);
 
 assert.deepEqual(complaints, []);
 await browser.close();

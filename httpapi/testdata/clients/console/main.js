@@ -135,10 +135,10 @@ await page.getByRole("button", { name: "Edit snippet 1" }).click();
 await text.fill("Mine");
 await api("PATCH", "notes/docs/raft.md/snippets/0", { content: "Theirs" });
 await page.getByRole("button", { name: "Save" }).click();
-await see(page, "Somebody else changed this in the meantime");
+await see(page, "Somebody else changed this document in the meantime");
 assert.equal((await api("GET", "notes/docs/raft.md/snippets/0")).content, "Theirs");
 await check(page, "two versions");
-await page.getByRole("button", { name: "Replace it with mine" }).click();
+await page.getByRole("button", { name: "Replace with mine: snippet 1" }).click();
 await page.locator("[aria-label='Edit snippet 1']:focus").waitFor(); // "Saved" may still be there from before
 assert.equal((await api("GET", "notes/docs/raft.md/snippets/0")).content, "Mine");
 
@@ -188,10 +188,8 @@ await page.getByRole("button", { name: "Delete snippet 2" }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
 await see(page, "Somebody changed the document just now"); // and now the page knows what "seen" is
 await page.getByRole("button", { name: "Save" }).click();
-await see(page, "Somebody else changed this in the meantime");
-await page.getByRole("button", { name: "Replace it with mine" }).click();
 await page.getByRole("button", { name: "Edit title and metadata" }).waitFor();
-assert.deepEqual((await api("GET", "notes/docs/raft.md")).metadata, { lang: "de" });
+assert.deepEqual((await api("GET", "notes/docs/raft.md")).metadata, { lang: "de", seen: 1 });
 await page.getByRole("button", { name: "Delete", exact: true }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
 await page.locator("button.danger:focus").waitFor();
@@ -382,9 +380,6 @@ await check(page, "the memory's documents");
 await page.locator(".former a.hit").click();
 await page.locator("dl.facts").getByRole("link", { name: "She moved to Bristol." }).click();
 await page.locator("section.snippet", { hasText: "She moved to Bristol." }).waitFor();
-await page.getByRole("button", { name: "Delete", exact: true }).click();
-await page.getByRole("dialog").getByText("Its former versions stay").waitFor();
-await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
 
 // Ids per owner: an export with three documents "profile" becomes a new collection.
 const profiles = [
@@ -397,7 +392,7 @@ const profile = async (owner) =>
     .snippets[0].content;
 await go(page, "#/", "Collections");
 await page.getByRole("button", { name: "Import files" }).click();
-await page.locator("input[type=file]").setInputFiles({
+await page.getByLabel("Choose files").setInputFiles({
   name: "agents.ndjson",
   mimeType: "application/x-ndjson",
   buffer: Buffer.from(profiles.map((one) => JSON.stringify(one)).join("\n")),
@@ -517,7 +512,7 @@ for (const [rows, sync, result] of [
 ]) {
   await page.getByRole("button", { name: "Import files" }).click();
   const file = { name: "rows.csv", mimeType: "text/csv", buffer: Buffer.from(`title,text\n${rows}`) };
-  await page.locator("input[type=file]").setInputFiles(file);
+  await page.getByLabel("Choose files").setInputFiles(file);
   await page.getByLabel("Into the collection").fill("rows");
   if (sync) await page.getByLabel("Delete documents that these files no longer have").check();
   await page.getByRole("button", { name: "Import 1 file" }).click();

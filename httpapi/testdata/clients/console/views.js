@@ -1,0 +1,229 @@
+// Checks that each token sees and is offered only what is its own, and that pages show what is stored.
+//
+//   node views.js CHROMIUM URL ROOT-TOKEN
+//
+// The node has an embedder "a", whose model "a" has 3 dimensions. It makes no vectors by itself.
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { check, complaints, open, see, shown } from "./pages.js";
+import { ana, anasToken, asRoot, browser, rootToken, signIn, url } from "./users.js";
+
+const ben = { type: "user", id: "ben" };
+const createToken = (input) => asRoot("POST", "/v1/tokens", input);
+const put = (path, body) => asRoot("PUT", `/v1/collections/${path}`, body);
+const where = (...conditions) => `where=${encodeURIComponent(JSON.stringify(conditions))}`;
+const root = await signIn(rootToken, "root");
+
+async function enter(page, token) {
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+async function revocation() {
+  await put("secret-list/docs/secret-id", { owner: ana, content: "secret text", metadata: { "secret-field": 1 } });
+  const bens = (await createToken({ role: "write", owner: ben })).token;
+  const edit = async ({ page, button }) => {
+    await button("Edit snippet 1").click();
+    await page.getByLabel("Text of snippet 1").fill("secret draft");
+  };
+  for (const [place, heading, prepare, draft] of [
+    ["", "Collections", ({ page }) => see(page, "secret-list")],
+    ["secret-list?q=secret", "secret-list", ({ page }) => see(page, "secret-id")],
+    ["secret-list/secret-id", "secret-id", ({ button }) => button("Delete").click()],
+    ["secret-list/secret-id", "secret-id", edit, "secret draft"],
+  ]) {
+    const { id, token } = await createToken({ role: "write" });
+    const user = await signIn(token);
+    const { page } = user;
+    await user.go(place, heading);
+    await prepare(user);
+    await fetch(`${url}/v1/tokens/${id}`, { method: "DELETE", headers: { Authorization: `Bearer ${rootToken}` } });
+    await see(page, "This cluster needs a token");
+    assert.doesNotMatch(await page.content(), /secret/, place);
+    if (draft) assert.equal(await page.getByLabel("This text isn't saved").inputValue(), draft);
+    await enter(page, bens);
+    await see(page, "Which collection do you want to open?");
+    assert.doesNotMatch(page.url() + (await page.content()), /secret/, place);
+    await page.context().close();
+  }
+}
+
+/** A token that no header can carry is refused like any wrong one, and a link outlives the sign-in. */
+async function wrongToken() {
+  const page = await open(browser, `${url}/#/secret-list/secret-id`);
+  await enter(page, "abc…");
+  await see(page, "The token is wrong");
+  await enter(page, rootToken);
+  await shown(page, "secret-id");
+  await page.context().close();
+}
+
+async function offers() {
+  await put("wiki/docs/faq", { owner: ana, content: "Ask Ana." });
+  for (const limits of [{}, { owner: ana }, { collections: ["wiki"] }]) {
+    const { page, go, button, offers } = await signIn((await createToken({ role: "read", ...limits })).token);
+    if (limits.collections) await page.getByRole("link", { name: "wiki" }).waitFor();
+    assert.equal(await button("Import files").count(), 0);
+    await go("wiki", "wiki");
+    assert.equal(await button("Import files").count(), 0);
+    await go("wiki/faq", "faq");
+    await see(page, "Your token may only read.");
+    assert.deepEqual(await offers(), []);
+    await page.context().close();
+  }
+
+  const { page, go, button } = await signIn(await anasToken("write"));
+  const perOwner = page.getByLabel("Each owner has its own ids");
+  await go("wiki", "wiki");
+  await button("Import files").click();
+  await page.getByLabel("Into the collection").fill("unused");
+  await perOwner.check();
+  await page.getByLabel("Into the collection").fill("wiki");
+  await perOwner.waitFor({ state: "detached" });
+
+  // A folder from the file dialog follows the same rules as a dropped one.
+  const files = { "sub/a.md": "Kept.", "sub/b.md": "Ignored.", "sub/.gitignore": "b.md", ".env": "KEY=1" };
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(`chosen/${name}`), { recursive: true });
+    writeFileSync(`chosen/${name}`, text);
+  }
+  await page.getByLabel("Choose a folder").setInputFiles("chosen");
+  await see(page, "It is named in .gitignore.");
+  await button("Import 1 file").click();
+  await see(page, "Import finished");
+  const { items } = await asRoot("GET", "/v1/collections/wiki/docs");
+  assert.deepEqual(items.map(({ id }) => id), ["chosen/sub/a.md", "faq"]);
+  await page.context().close();
+}
+
+async function filters() {
+  const { page, go, button } = root;
+  const rows = {
+    m1: '"owner": "maria", "n": 9007199254740993, "tags": ["red", "big"]',
+    m2: '"owner": "maria", "n": 9007199254740992, "tags": ["red"]',
+    t1: '"owner": "tom", "tags": ["big"]',
+  };
+  for (const [id, fields] of Object.entries(rows))
+    await put(`tasks/docs/${id}`, `{"title": "${id}", "content": "a task", "metadata": {${fields}}}`);
+  async function wantHits(...ids) {
+    await page.waitForFunction((n) => document.querySelectorAll("a.hit").length === n, ids.length);
+    assert.deepEqual((await page.locator("a.hit").allInnerTexts()).sort(), ids);
+  }
+  for (const steps of [
+    [["owner: maria", "m1", "m2"], ["n: 9007199254740993", "m1"]],
+    [["red", "m1", "m2"], ["big", "m1"]],
+  ]) {
+    await go("tasks?q=task", "tasks");
+    for (const [tag, ...ids] of steps) {
+      await button(tag).first().click();
+      await wantHits(...ids);
+    }
+  }
+  await button("Hide filters").click();
+  await button("Filters (2)").waitFor();
+
+  await go(`tasks?q=task&${where(["tags", "eq", "red"])}`, "tasks");
+  await page.locator(".hits > li", { hasText: "m1" }).getByText("More like this").click();
+  await see(page, "Similar to m1");
+  await wantHits("m2");
+
+  for (const [parameter, refusal] of [
+    [where(["owner", "eq", "ana"]), "Name an owner by its type and id"],
+    [where(["owner", "ne", "user/ana"]), "Name an owner by its type and id"],
+    [where(["owner", "eq", "user/ana"], ["owner", "eq", "user/ben"]), "A document has one owner."],
+    [where(["", "eq", "maria"]), "has no field"],
+    [where(["n", "constructor", "1"]), "Choose a condition"],
+    [where(["tags", "eq", "red"]).slice(0, -3), "has no field"],
+  ]) {
+    for (const search of ["", "&q=task"]) {
+      await go(`tasks?${parameter}${search}`, "tasks");
+      await see(page, refusal);
+      await wantHits();
+    }
+  }
+  await go("tasks", "tasks");
+  await button("Filters").click();
+  await page.getByLabel("Value").fill("maria");
+  await page.keyboard.press("Tab");
+  await see(page, "The changed filters apply once");
+  await page.getByLabel("Field", { exact: true }).fill("owner (metadata)");
+  await page.keyboard.press("Tab");
+  await wantHits("m1", "m2");
+}
+
+async function pointsWithoutText() {
+  const writer = await signIn(await anasToken("write"));
+  const reader = await signIn(await anasToken("read"));
+  const id = randomUUID();
+  await asRoot("PUT", "/collections/photos", { vectors: { size: 2, distance: "Dot" } });
+  await writer.api("PUT", "/collections/photos/points", {
+    points: [
+      { id: 7, vector: [1, 0], payload: { city: { name: "<i>Faro</i>" } } },
+      { id, vector: [1, 1], payload: { city: "Pisa" } },
+    ],
+  });
+  for (const { page, go } of [writer, reader]) {
+    await go("photos", "photos");
+    await page.locator("li", { hasText: "Point 7" }).getByText('{"city":{"name":"<i>Faro</i>"}}').waitFor();
+    await page.locator("li", { hasText: `Point ${id}` }).getByText('{"city":"Pisa"}').waitFor();
+    await go(`photos?like=${id}`, "photos");
+    await page.locator(".hits > li", { hasText: "Faro" }).getByRole("link", { name: "Point 7" }).click();
+    await shown(page, "Point 7");
+    assert.doesNotMatch(await page.locator("body").innerText(), /#0/);
+  }
+  await writer.button("Delete").click();
+  await writer.answer("Point 7", "Cancel");
+  for (const { page } of [writer, reader]) await page.context().close();
+}
+
+/** Open pages notice a vector that has come, and a lifetime that has ended. */
+async function changesWithoutTheUser() {
+  const { page, go } = root;
+  await put("live", { embedder: "a" });
+  await put("live/docs/note", { content: "A note." });
+  await go("live/note", "note");
+  await see(page, "words only");
+  await put("live/docs/note/embeddings", { model: "a", embeddings: [{ index: 0, vector: [1, 0, 0] }] });
+  await see(page, "1 · embedded");
+
+  await put("live/docs/brief", { content: "Soon gone.", expires_at: new Date(Date.now() + 3_600_000).toISOString() });
+  await page.clock.install();
+  await go("live", "live");
+  await see(page, "Soon gone.");
+  // Only the browser's hour passes, so the test ends the document on the node itself.
+  await asRoot("DELETE", "/v1/collections/live/docs?id=brief");
+  await page.clock.fastForward("01:00:01");
+  await page.getByText("Soon gone.").waitFor({ state: "detached" });
+}
+
+async function phoneInTheDark() {
+  const name = "support-tickets-of-2026";
+  await put(`${name}/docs/a`, { content: ["> A quoted [linked word](https://example.com) in **bold**."] });
+  const { page, go } = await signIn(rootToken, "", { viewport: { width: 360, height: 740 }, colorScheme: "dark" });
+  assert.equal(await page.getByRole("link", { name }).evaluate((link) => link.getClientRects().length), 1);
+  await go(`${name}?q=quoted+linked`, name);
+  await page.locator("blockquote mark").first().waitFor();
+  await check(page, "highlights in the dark");
+
+  // The user of the console can't choose a consistency.
+  const detail = "no leader is known; try again. Reads with consistency=local still work";
+  await go(`${name}/a`, "a");
+  await page.route("**/v1/collections/**", (route) =>
+    route.request().url().includes("consistency=local")
+      ? route.continue()
+      : route.fulfill({ status: 503, json: { code: "behind", detail } }),
+  );
+  await page.reload();
+  await see(page, "This is local data");
+  await page.getByRole("button", { name: "Delete", exact: true }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
+  await page.getByText("No leader is known; try again.", { exact: true }).waitFor();
+  await page.context().close();
+}
+
+const scenarios = [revocation, wrongToken, offers, filters, pointsWithoutText, phoneInTheDark, changesWithoutTheUser];
+for (const scenario of scenarios) await scenario();
+assert.deepEqual(complaints, []);
+await browser.close();
