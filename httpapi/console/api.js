@@ -39,7 +39,6 @@
  * @typedef {{
  *   id: string, owner?: Owner, title: string, metadata: Record<string, unknown>, created_at: string,
  *   updated_at: string, revision: number, snippet_count: number, expires_at?: string, snippets?: Snippet[],
- *   incomplete?: boolean,
  * }} Document
  */
 /**

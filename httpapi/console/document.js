@@ -315,21 +315,10 @@ export function documentPage(collection, id, params, tools) {
     const stored = snippets[index]?.content;
     const content = withLineEndsOf(stored ?? "", mine.text);
     if (content !== stored && !(await isAccepted(mine, index, now))) return false;
-    if (index < 0) {
-      await send(pathOf("snippets"), { method: "POST", key: mine.key, json: { content: [content] } });
-      await load();
-      return true;
-    }
-    const options = { method: "PATCH", key: mine.key, revision: now.revision, json: { content } };
-    const response = await send(pathOf("snippets", index), options);
-    const saved = /** @type {Snippet} */ (response.json());
-    if (hasLink(now) || doc !== now) {
-      await load(); // a former version is now current, or the page has read another version meanwhile
-      return true;
-    }
-    doc = { ...now, revision: revisionOf(response), updated_at: new Date().toISOString() };
-    version++;
-    snippets = snippets.with(index, saved);
+    const { key } = mine;
+    if (index < 0) await send(pathOf("snippets"), { method: "POST", key, json: { content: [content] } });
+    else await send(pathOf("snippets", index), { method: "PATCH", key, revision: now.revision, json: { content } });
+    await load();
     return true;
   }
 
@@ -478,6 +467,7 @@ export function documentPage(collection, id, params, tools) {
       "article.document",
       { "aria-busy": busy },
       edit && edit.index === undefined ? details(edit) : heading(now),
+      failure && !edit && h("p.problem", { role: "alert" }, `This page may be out of date. ${failure.message}`),
       !mayEdit() && h("p.readonly", null, whyNoEdits()),
       h(
         "div",
