@@ -9,7 +9,7 @@ import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } 
 import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
 import { hasPassedSince, pollMs, resting } from "./live.js";
 import { parseExactly } from "./metadata.js";
-import { isPoint, payload, pointID, pointName } from "./points.js";
+import { isPoint, noText, payload, pointID, pointName } from "./points.js";
 import { read, sendRead } from "./reads.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
@@ -575,17 +575,19 @@ export function collectionPage(name, params, tools) {
   function row(one) {
     const fact = facts.get(documentKey(one));
     const point = isPoint(about, one.id, fact?.text);
-    const title = one.title || (point ? pointName(one.id) : headline(fact?.text ?? "")) || one.id;
+    const content = point && fact?.text === noText ? "" : (fact?.text ?? "");
+    const title = one.title || headline(content) || (point ? pointName(one.id) : one.id);
     return h(
       "li",
       { key: documentKey(one), class: currentOf(one, facts) ? "former" : "" },
       lifetime(name, one, facts),
       h("a.hit", { href: address(name, one), dir: "auto", class: nameClass({ id: one.id, title }) }, title),
       title !== one.id && !isGenerated(one.id) && h("small", null, one.id),
+      point && content && h("small", null, pointName(one.id)),
       one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
       tagButtons(one, narrow),
       h("small.number", null, !point && `${counted(one.snippet_count, "snippet")} · `, ago(one.updated_at)),
-      point && payload(one),
+      point && payload(one, content),
     );
   }
 

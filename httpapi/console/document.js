@@ -270,7 +270,7 @@ export function documentPage(collection, id, params, tools) {
     if (mine.saving) return;
     mine.saving = true;
     mine.error = undefined;
-    redraw();
+    say(""); // an earlier "Saved" must not be taken for this one's
     for (let tries = 1; doc && edit === mine; tries++) {
       try {
         if (await write(doc)) {

@@ -23,5 +23,11 @@ export function isPoint(settings, id, text) {
   return settings ? hasPoints(settings) : pointID(id) !== id || text === noText;
 }
 
-/** The beginning of a payload. @param {{ metadata: Record<string, unknown> }} point */
-export const payload = ({ metadata }) => h("p.code.payload", null, excerpt(JSON.stringify(metadata ?? {})));
+/**
+ * The beginning of a payload, without the text that is shown beside it.
+ * @param {{ metadata: Record<string, unknown> }} point @param {string} [text] or its beginning
+ */
+export function payload({ metadata }, text) {
+  const fields = Object.entries(metadata).filter(([, v]) => !(text && typeof v === "string" && v.startsWith(text)));
+  return fields.length > 0 && h("p.code.payload", null, excerpt(JSON.stringify(Object.fromEntries(fields))));
+}

@@ -161,13 +161,14 @@ async function pointsWithoutText() {
   await writer.api("PUT", "/collections/photos/points", {
     points: [
       { id: 7, vector: [1, 0], payload: { city: { name: "<i>Faro</i>" } } },
-      { id, vector: [1, 1], payload: { city: "Pisa" } },
+      { id, vector: [1, 1], payload: { city: "Pisa", text: "A tower." } },
     ],
   });
   for (const { page, go } of [writer, reader]) {
     await go("photos", "photos");
     await page.locator("li", { hasText: "Point 7" }).getByText('{"city":{"name":"<i>Faro</i>"}}').waitFor();
-    await page.locator("li", { hasText: `Point ${id}` }).getByText('{"city":"Pisa"}').waitFor();
+    // Without the collection's settings, the reader can't tell a point with a text and a UUID from a document.
+    await see(page, page === reader.page ? "A tower." : new RegExp(`A tower.Point ${id}.*{"city":"Pisa"}`));
     await go(`photos?like=${id}`, "photos");
     await page.locator(".hits > li", { hasText: "Faro" }).getByRole("link", { name: "Point 7" }).click();
     await shown(page, "Point 7");
