@@ -308,12 +308,15 @@ func (s *Side) shares() func(number uint64) (float64, bool) {
 		margin := s.Margin(hit.Score)
 		sum += float64(margin * margin)
 	}
+	// The function doesn't refer to s, which would move the Side to the heap.
+	scoreOf := s.Score
+	marginOf := s.Margin
 	return func(number uint64) (float64, bool) {
-		score, ok := s.Score(number)
+		score, ok := scoreOf(number)
 		if !ok || sum == 0 { // the sum is 0 if no hit stands out from the last
 			return 0, ok
 		}
-		margin := s.Margin(score)
+		margin := marginOf(score)
 		return margin * margin / sum, true
 	}
 }
