@@ -141,7 +141,7 @@ func itemOf(doc wire.DocumentInput) Item {
 // notesOf returns what was left out of a file, and the importer's other notes.
 func notesOf(file *importer.Result, inFolder bool) (notes []string) {
 	for _, omission := range file.LeftOut {
-		notes = append(notes, fmt.Sprintf("left out: %d %.200s", omission.Count, omission.What))
+		notes = append(notes, fmt.Sprintf("left out: %.200s (%d)", omission.What, omission.Count))
 	}
 	for _, note := range file.Notes {
 		notes = append(notes, fmt.Sprintf("%.500s", advise(note, inFolder)))
