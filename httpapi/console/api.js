@@ -49,14 +49,16 @@
  *   id: string, index: number, score: number, relevance?: number, similarity?: number, text_score?: number,
  *   title_matched?: boolean, content: string, highlights?: string[], title: string, owner?: Owner,
  *   metadata: Record<string, unknown>, created_at?: string, updated_at?: string, expires_at?: string, page?: number,
- *   rerank_score?: number,
+ *   line?: number, rerank_score?: number, explain?: { text?: Side, vector?: Side, boosts?: Boost[] },
  * }} Hit
  */
+/** @typedef {{ rank?: number, score?: number, points: number, words?: string[] }} Side */
+/** @typedef {{ name: string, factor?: number, points: number }} Boost */
+/** @typedef {{ id: string, owner?: Owner, index: number }} Example */
 /**
  * @typedef {{
- *   text?: string, vector?: number[], syntax?: string, mode?: string, filter?: unknown, owners?: Owner[],
- *   now?: string,
- *   min_relevance?: number, typos?: boolean, understand?: boolean, highlight?: boolean, limit: number, offset?: number,
+ *   text?: string, like?: Example, mode?: string, filter?: unknown, owners?: Owner[], now?: string, explain?: boolean,
+ *   min_relevance?: number, typos?: boolean, highlight?: boolean, limit: number, offset?: number,
  * }} SearchRequest
  */
 /** @typedef {{ speakers?: string[], around?: { from: string, to: string } }} Understood */

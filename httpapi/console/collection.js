@@ -26,8 +26,6 @@ const perPage = 20;
 const debounce = 200;
 /** The choices for the least relevance of hits. */
 const thresholds = [0, 0.2, 0.4, 0.6, 0.8];
-/** How many characters of a snippet without a vector are searched for "More like this". */
-const likeCharacters = 4000;
 
 const modes = /** @type {Record<string, string>} */ ({
   hybrid: "Words and meaning",
@@ -48,9 +46,11 @@ export function collectionPage(name, params, tools) {
   let typingTimer;
   /**
    * The snippet of "More like this", which replaces the text as the query.
-   * @type {{ id: string, owner?: import("./api.js").Owner, index: number, content?: string } | undefined}
+   * @type {import("./api.js").Example | undefined}
    */
   let like;
+  /** The text of that snippet. */
+  let likeText = "";
   let mode = "hybrid";
   let minRelevance = 0;
   let typos = true;
@@ -78,8 +78,8 @@ export function collectionPage(name, params, tools) {
   /** The offset of the next page of hits. */
   let offset = 0;
   let showsRequest = false;
-  /** The keys of the hits whose numbers are explained. @type {Set<string>} */
-  const explained = new Set();
+  /** @type {import("./hits.js").Controls["explained"]} */
+  const explained = new Map();
   /** @type {Set<string>} */
   const fields = new Set();
   let request = new AbortController();
@@ -167,14 +167,11 @@ export function collectionPage(name, params, tools) {
       explained.clear();
     }
     more = response.hits.length === perPage && offset < 1000;
-    const others = response.hits.filter(
-      (hit) => !like || documentKey(hit) !== documentKey(like) || hit.index !== like.index,
-    );
-    result = { ...response, hits: [...before, ...others] };
-    learn(others);
+    result = { ...response, hits: [...before, ...response.hits] };
+    learn(response.hits);
   }
 
-  /** @param {SearchRequest} json @param {AbortSignal} signal @returns {Promise<SearchResult>} */
+  /** @param {SearchRequest} json @param {AbortSignal} [signal] @returns {Promise<SearchResult>} */
   async function find(json, signal) {
     const response = await sendRead(at(name, "search"), { method: "POST", signal, json });
     /** @type {SearchResult} */
@@ -218,21 +215,15 @@ export function collectionPage(name, params, tools) {
   }
 
   /**
-   * Searches by a snippet's stored vector, or by its words if it has none.
-   * @param {NonNullable<typeof like>} model @param {AbortSignal} signal
+   * @param {import("./api.js").Example} example @param {AbortSignal} signal
    * @returns {Promise<[SearchRequest, SearchResult]>}
    */
-  async function findSimilar(model, signal) {
-    const path =
-      at(name, "docs", model.id, "snippets", model.index) +
-      query({ ...ownedBy(model.owner), with_embeddings: "true" });
-    /** @type {import("./api.js").Snippet} */
-    const { content, vector } = await read(path, { signal });
-    model.content = content;
-    const words = [...content].slice(0, likeCharacters).join("");
-    const by = vector ? { vector } : { text: words, syntax: "plain", typos: false, understand: false };
-    const similar = { ...by, ...common() };
-    return [similar, await find(similar, signal)];
+  async function findSimilar(example, signal) {
+    const similar = { like: example, ...common() };
+    const path = at(name, "docs", example.id, "snippets", example.index) + query(ownedBy(example.owner));
+    const [snippet, response] = await Promise.all([read(path, { signal }), find(similar, signal)]);
+    likeText = snippet.content;
+    return [similar, response];
   }
 
   /** @param {boolean} further @param {AbortSignal} signal */
@@ -280,9 +271,22 @@ export function collectionPage(name, params, tools) {
     go();
   }
 
-  /** Shows or hides the numbers of a hit. @param {string} key */
-  function explain(key) {
-    if (!explained.delete(key)) explained.add(key);
+  /** Shows or hides why a hit has its place. Its page is searched again, with `explain`. @param {number} position */
+  async function explain(position) {
+    const [asked, hit] = [sent, result?.hits[position]];
+    tools.redraw();
+    if (explained.delete(position) || !asked || !hit) return;
+    explained.set(position, "Reading …");
+    let reasons;
+    try {
+      const { hits } = await find({ ...asked, explain: true, offset: position - (position % perPage) });
+      reasons = hits.find((one) => documentKey(one) === documentKey(hit) && one.index === hit.index);
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      reasons = error.message;
+    }
+    if (asked !== sent || !explained.has(position)) return;
+    explained.set(position, reasons ?? "The hits have changed. Search again.");
     tools.redraw();
   }
 
@@ -462,13 +466,13 @@ export function collectionPage(name, params, tools) {
     return h(
       "section",
       { "aria-busy": busy },
-      like?.content !== undefined &&
+      sent?.like &&
         h(
           "p.like",
           { dir: "auto" },
           "Similar to ",
-          h("a", { href: address(name, like) }, pointID(like.id)),
-          `: ${beginning(like.content.replace(/^(#+ |```.*)/gm, ""))}`,
+          h("a", { href: address(name, sent.like) }, pointID(sent.like.id)),
+          likeText !== noText && `: ${beginning(likeText.replace(/^(#+ |```.*)/gm, ""))}`,
         ),
       h(
         "div.bar",

@@ -87,12 +87,6 @@ function read({ content, metadata }) {
   return { page, headings: path && !page ? path.split(" > ") : [], text: content.slice(first.length) };
 }
 
-/** The line of its file at which a hit begins, if an import has recorded it. @param {Hit} hit */
-function lineOf({ metadata, index }) {
-  const lines = /** @type {{ lines?: unknown } | undefined} */ (metadata?._import)?.lines;
-  return (typeof lines === "string" && Number(lines.split(",")[index])) || undefined;
-}
-
 /**
  * Returns the pieces around the one with the most different found words, up to a total weight, and whether others come
  * before and after them.
@@ -153,7 +147,7 @@ function passage(hit, text, split) {
   if (code) {
     // Two parts of a definition may share a snippet. The number of empty lines between them is unknown.
     const joined = code.replace(/\n`{3,}\n+`{3,}\w*\n/g, "\n\n");
-    return codePassage(joined, split, joined === code ? lineOf(hit) : undefined);
+    return codePassage(joined, split, joined === code ? hit.line : undefined);
   }
   // One block of a very long snippet may be longer than the page.
   const isMarkdown = mayBeMarkdown(hit.metadata) && text.length <= 8 * rendered && markup.test(text);
@@ -163,11 +157,10 @@ function passage(hit, text, split) {
 /** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
 function place(hit, split) {
   const { page = hit.page, headings } = read(hit);
-  const line = lineOf(hit);
   const name = hit.title || hit.id;
   const file = hit.metadata?.format ? hit.metadata.path : undefined;
   const source = typeof file === "string" ? file !== name && file : hit.id !== name && `id ${hit.id}`;
-  const where = [source, line && `line ${line}`, page && `page ${page}`].filter(Boolean);
+  const where = [source, hit.line && `line ${hit.line}`, page && `page ${page}`].filter(Boolean);
   const path = beginning(headings.slice(headings[0] === hit.title ? 1 : 0).join(" › "));
   return (
     (where.length > 0 || path !== "") &&
@@ -244,18 +237,19 @@ export function lifetime(collection, one, facts) {
 }
 
 /**
- * What the list of hits needs of its page. `explained` has the keys of the hits whose numbers are shown, and
+ * What the list of hits needs of its page. `explained` has the open explanations by the position of their hit, and
  * `similar` returns the address of "More like this".
  * @typedef {{
- *   narrow: (field: string, value: string) => void, explained: Set<string>, explain: (key: string) => void,
- *   similar: (hit: Hit) => string, isPoint: (id: string, text: string) => boolean,
+ *   narrow: (field: string, value: string) => void, explained: Map<number, Hit | string>,
+ *   explain: (position: number) => void, similar: (hit: Hit) => string, isPoint: (id: string, text: string) => boolean,
  * }} Controls
  */
 
 /** @param {string} collection @param {Hit[]} hits @param {Controls} controls */
 export function list(collection, hits, { narrow, explained, explain, similar, isPoint }) {
-  /** @param {Hit} hit */
-  function item(hit) {
+  /** @param {Hit} hit @param {number} position */
+  function item(hit, position) {
+    const reasons = explained.get(position);
     const key = `${documentKey(hit)}/${hit.index}`;
     const point = !hit.title && isPoint(hit.id, hit.content);
     const { name, isText } = point ? { name: pointName(hit.id), isText: false } : nameOf(hit);
@@ -275,10 +269,10 @@ export function list(collection, hits, { narrow, explained, explain, similar, is
       h(
         "div.why",
         null,
-        relevance(hit, explained.has(key), () => explain(key)),
+        relevance(hit, reasons !== undefined, () => explain(position)),
         h("p", null, h("a", { href: similar(hit) }, "More like this"), !name && [" · ", h("a.hit", { href }, "Open")]),
       ),
-      explained.has(key) && explanation(hit),
+      reasons && explanation(reasons),
     );
   }
   return h("ol.hits", null, hits.map(item));

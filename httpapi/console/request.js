@@ -43,8 +43,10 @@ function literal(value, yes = "true", no = "false") {
  * The request's fields as the clients take them: `filter` is called `where`, and an owner is a pair.
  * @param {SearchRequest} request
  */
-function clientOptions({ filter, owners, ...rest }) {
-  const all = { ...rest, where: filter, owners: owners?.map((owner) => [owner.type, owner.id]) };
+function clientOptions({ filter, owners, like, ...rest }) {
+  const pair = (/** @type {import("./api.js").Owner} */ owner) => [owner.type, owner.id];
+  const example = like && { id: like.id, ...(like.owner && { owner: pair(like.owner) }), index: like.index };
+  const all = { like: example, ...rest, where: filter, owners: owners?.map(pair) };
   return Object.entries(all).filter(([, value]) => value !== undefined);
 }
 
@@ -62,14 +64,15 @@ function python(collection, { text, ...rest }) {
 }
 
 /** @param {string} collection @param {SearchRequest} request */
-function typeScript(collection, { text, vector, ...rest }) {
+function typeScript(collection, { text, ...rest }) {
   /** @param {string} name */
   const camelCase = (name) => name.replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+  const first = text === undefined ? "" : `${literal(text)}, `;
   const token = access.token && `, token: process.env.${tokenVariable}`;
   return [
     `import { Snipdb } from "snipdb";\n`,
     `const db = new Snipdb({ endpoints: [${literal(endpoint())}]${token} });`,
-    `const hits = await db.collection(${literal(collection)}).search(${literal(text ?? vector)}, {`,
+    `const hits = await db.collection(${literal(collection)}).search(${first}{`,
     ...clientOptions(rest).map(([name, value]) => `  ${camelCase(name)}: ${literal(value)},`),
     "});",
   ].join("\n");

@@ -20,24 +20,51 @@ export const relevance = ({ relevance: value = 0 }, isOpen, toggle) =>
     h("b", null, value.toFixed(2)),
   );
 
-/** @param {Hit} hit */
+/** The names of the boosts, and why each applies. @type {Map<string, [string, string]>} */
+const boosts = new Map([
+  ["neighbors", ["Neighbours", "Snippets next to it match too."]],
+  ["heading", ["Heading", "The query names its heading."]],
+  ["fact", ["Fact", "It is a fact about the speaker that the query names."]],
+  ["time", ["Time", "The search prefers a period, or recent documents."]],
+  ["other_speaker", ["Other speaker", "The query names somebody else."]],
+  ["long_turn", ["Long turn", "The length of a turn in a chat counts."]],
+  ["later_round", ["Later round", "It isn't among the first candidates."]],
+  ["reranker", ["Reranker", "A model has compared it with the query."]],
+  ["former_versions", ["Second search", "It was behind many former versions of facts."]],
+]);
+
+/** Why a hit has its place. @param {Hit | string} hit a hit with its `explain`, or what to say instead */
 export function explanation(hit) {
-  /** @param {string} name @param {number | undefined} value @param {string} meaning */
-  const number = (name, value, meaning) =>
-    value !== undefined &&
-    h("div", null, h("dt", null, `${name} `, h("b", null, value.toFixed(2))), h("dd", null, meaning));
-  const inTitle = hit.title_matched ? " Some of the words are in the title." : "";
+  if (typeof hit === "string") return h("p.numbers", { role: "status" }, hit);
+  /** @param {string} name @param {string} value @param {import("./draw.js").Child[]} meaning */
+  const part = (name, value, ...meaning) =>
+    h("div", null, h("dt", null, `${name} `, h("b", null, value)), h("dd", null, meaning));
+  /** @param {number} points */
+  const signed = (points) => `${points < 0 ? "−" : "+"}${Math.abs(points).toFixed(3)}`;
+  /** @param {string} name @param {import("./api.js").Side} found @param {string} measure */
+  const side = (name, { points, rank, score, words }, measure) =>
+    part(
+      name,
+      signed(points),
+      rank ? `Rank ${rank}` : "Not among the best",
+      score === undefined ? "." : `, ${measure} ${score.toFixed(2)}.`,
+      words && [" Matches ", h("bdi", null, words.join(", ")), "."],
+    );
+  const { text, vector, boosts: applied = [] } = hit.explain ?? {};
   return h(
     "dl.numbers",
     null,
-    number(
+    part(
       "Relevance",
-      hit.relevance,
+      (hit.relevance ?? 0).toFixed(2),
       `How well it matches, from 0 to 1 in every search. Below ${weakRelevance}, it may be about something else.`,
     ),
-    number("Score", hit.score, "Orders the hits of this search, and means nothing outside it. A good hit may have 0."),
-    number("Words", hit.text_score, `The BM25 score of the words that match. Rare words count more.${inTitle}`),
-    number("Meaning", hit.similarity, "How similar its vector is to the query's, by the collection's distance."),
-    number("Reranker", hit.rerank_score, "What the reranking model makes of the query and this text, from 0 to 1."),
+    part("Score", hit.score.toFixed(3), "Orders the hits of this search. It is the sum of the points that follow."),
+    text && side("Words", text, "BM25 score"),
+    vector && side("Meaning", vector, "similarity"),
+    applied.map(({ name, factor, points }) => {
+      const [label, why] = boosts.get(name) ?? [name, ""];
+      return part(label, signed(points), why, factor !== undefined && ` Factor ${factor.toFixed(2)}.`);
+    }),
   );
 }

@@ -278,7 +278,7 @@ const hit = page.locator(".hits > li").first();
 assert.equal((await hit.innerText()).match(/\d\.\d+/g).length, 1);
 await hit.getByRole("button", { name: /Relevance|Weak match/ }).click();
 await hit.getByText("Orders the hits of this search").waitFor();
-assert.match((await hit.locator("dt").allInnerTexts()).join(), /^Relevance [\d.]+,Score [\d.]+,Words [\d.]+$/);
+assert.match((await hit.locator("dt").allInnerTexts()).join(), /^Relevance [\d.]+,Score [\d.]+,Words \+[\d.]+$/);
 await check(page, "the numbers of a hit");
 
 // More like this, by words and by the stored vector.

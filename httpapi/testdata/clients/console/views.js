@@ -153,6 +153,40 @@ async function filters() {
   await wantHits("m1", "m2");
 }
 
+/** The points of a hit add up to its score, on every page of hits. A search asks for them only on demand. */
+async function explanations() {
+  const { page, go, button, api } = await signIn(await anasToken("write"));
+  await put("manual", { ids: "per_owner", embedder: "" });
+  const content = Array.from({ length: 25 }, (_, n) => `Refunds <b>are</b> paid${" soon".repeat(n)}.`);
+  await api("PUT", "/v1/collections/manual/docs/faq", { content });
+  await api("PUT", "/v1/collections/manual/docs/terms", { content: "Nothing is paid." });
+  await put("manual/docs/faq", { owner: ben, content: "Ben is paid." });
+  const asked = [];
+  page.on("request", (request) => request.url().endsWith("/search") && asked.push(request.postDataJSON()));
+  await go("manual?q=refund", "manual");
+  await button("Show more").click();
+  await page.locator(".hits > li").nth(24).waitFor();
+  assert.ok(asked.every((search) => !search.explain));
+  for (const position of [0, 22]) {
+    const hit = page.locator(".hits > li").nth(position);
+    await hit.locator(".relevance").click();
+    await hit.getByText(/^Rank \d+, BM25 score [\d.]+\. Matches Refunds\.$/).waitFor();
+    const [, score, ...points] = (await hit.locator("dt b").allInnerTexts()).map((n) => Number(n.replace("−", "-")));
+    assert.ok(Math.abs(points.reduce((a, b) => a + b) - score) < 0.001 * (points.length + 1), `${score}: ${points}`);
+  }
+  await check(page, "explanations");
+
+  // The other snippets of the example's document are the most similar, and are left out.
+  await page.getByText("More like this").first().click();
+  await see(page, "Similar to faq");
+  assert.deepEqual(await page.locator("a.hit").allInnerTexts(), ["terms"]);
+  assert.deepEqual(asked.at(-1).like.owner, ana);
+  await button("Show the request").click();
+  await page.getByText("Python", { exact: true }).click();
+  await see(page, 'like={"id": "faq", "owner": ["user", "ana"], "index": ');
+  await page.context().close();
+}
+
 async function pointsWithoutText() {
   const writer = await signIn(await anasToken("write"));
   const reader = await signIn(await anasToken("read"));
@@ -224,7 +258,9 @@ async function phoneInTheDark() {
   await page.context().close();
 }
 
-const scenarios = [revocation, wrongToken, offers, filters, pointsWithoutText, phoneInTheDark, changesWithoutTheUser];
+const scenarios = [
+  revocation, wrongToken, offers, filters, explanations, pointsWithoutText, phoneInTheDark, changesWithoutTheUser,
+];
 for (const scenario of scenarios) await scenario();
 assert.deepEqual(complaints, []);
 await browser.close();
