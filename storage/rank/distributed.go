@@ -61,7 +61,7 @@ type Candidates struct {
 	Snippets, Embedded int64
 	// Highest is as in Facts.
 	Highest float64
-	// Perfect is neither set nor used by a search. It remains because the name is released.
+	// Perfect is neither set nor used by a search. It is only a field of the RPC.
 	Perfect float64
 	// Exact means that no hit was missed.
 	Exact bool
@@ -85,7 +85,7 @@ type Candidate struct {
 	// Relevance is set only if Source.Relevance may be called, and CreatedMs only for a search that prefers a time.
 	Relevance float64
 	CreatedMs int64
-	// WrittenMs is set only for a search with RecencyMs (writtenSource).
+	// WrittenMs is set only for a search with RecencyMs (Source.Written).
 	WrittenMs int64
 	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits

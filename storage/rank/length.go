@@ -15,19 +15,12 @@ const (
 	minLengthWeight = 0.25
 )
 
-// turnSource is a Source that knows the lengths of turns.
-type turnSource interface {
-	// LongTurnWords returns Candidate.LongTurnWords of a hit.
-	LongTurnWords(hit Scored) (int, error)
-}
-
 // lengthWeight returns the factor for the length of a hit. It is 1 for anything but a long turn.
 func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
-	source, ok := r.Source.(turnSource)
-	if !ok || !r.weighsLengths() {
+	if !r.weighsLengths() {
 		return 1, nil
 	}
-	words, err := source.LongTurnWords(hit)
+	words, err := r.LongTurnWords(hit)
 	if err != nil || words == 0 {
 		return 1, err
 	}

@@ -35,6 +35,10 @@ type Source interface {
 
 	// Created returns when a hit's document was created, in Unix milliseconds.
 	Created(hit Scored) (int64, error)
+	// Written returns snippet.Document.WrittenMs of a hit's document, or Future.
+	Written(hit Scored) (int64, error)
+	// LongTurnWords returns Candidate.LongTurnWords of a hit.
+	LongTurnWords(hit Scored) (int, error)
 	// Within returns the hits of Near and of Match, as far as the mode uses them, among the documents that were created
 	// in a period, or with RecencyMs renewed in it, in that order. all is true if both lists have all such hits.
 	Within(created snippet.Period, want int) (hits []Scored, all bool, err error)

@@ -93,6 +93,7 @@ func (s fakeSource) LongTurnWords(hit Scored) (int, error) {
 }
 
 func (s fakeSource) Created(hit Scored) (int64, error) { return s[hit.Number].createdMs(), nil }
+func (s fakeSource) Written(hit Scored) (int64, error) { return s.Created(hit) }
 
 func (f fake) createdMs() int64 {
 	return time.Date(2026, time.January, 1+f.day, 12, 0, 0, 0, time.UTC).UnixMilli()

@@ -42,12 +42,6 @@ const (
 // the others. If ages counted from its date, all others would be equally old.
 const Future = math.MaxInt64
 
-// writtenSource is a Source whose documents may have been renewed.
-type writtenSource interface {
-	// Written returns snippet.Document.WrittenMs of a hit's document, or Future.
-	Written(hit Scored) (int64, error)
-}
-
 // decay falls from 1 to 0, and is 0.5 after one half-life. A hundredth of it is a hyperbola, which keeps documents in
 // the order of their times when the exponential part has vanished.
 func decay(ms, halfLifeMs int64) float64 {
@@ -320,13 +314,9 @@ func BothSides(s Source, mode snippet.Mode, want int) (hits []Scored, all bool, 
 
 // times returns when the documents of hits were written, or Future.
 func (r *Ranking) times(hits []Scored) (times []int64, err error) {
-	written := r.Created
-	if source, ok := r.Source.(writtenSource); ok {
-		written = source.Written
-	}
 	times = make([]int64, len(hits))
 	for i := 0; i < len(hits) && err == nil; i++ {
-		times[i], err = written(hits[i])
+		times[i], err = r.Written(hits[i])
 	}
 	return times, err
 }

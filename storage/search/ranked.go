@@ -10,13 +10,6 @@ import (
 // ranked adapts a searcher to rank.Source, which documents the methods.
 type ranked struct{ x *searcher }
 
-// Package rank looks up these methods of its Source by type assertions. If ranked lacked the methods, recency would
-// silently ignore renewals, and long turns wouldn't be demoted.
-var _ interface {
-	Written(hit rank.Scored) (int64, error)
-	LongTurnWords(hit rank.Scored) (int, error)
-} = ranked{}
-
 func (r ranked) Near(want int) (best []rank.Scored, all bool, err error) { return r.x.nearest(want) }
 
 func (r ranked) Match(want int, near []rank.Scored) (best []rank.Scored, all bool, err error) {
