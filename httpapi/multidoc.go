@@ -22,6 +22,10 @@ func getByIDs(c *call, v View) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	q, err := c.filter()
+	if err != nil {
+		return nil, err
+	}
 	place, err := parseIDsCursor(c.params.Get(wire.ParamCursor), ids)
 	if err != nil {
 		return nil, err
@@ -33,9 +37,9 @@ func getByIDs(c *call, v View) (*reply, error) {
 	w := newContentWriter(c, v, coll, wire.TypeJSON)
 	w.text(`{"items":[`)
 	if c.owners != nil || coll.IDsPerOwner && c.documentOwner.IsZero() {
-		place, err = w.writeAllOwners(ids, place)
+		place, err = w.writeAllOwners(ids, place, q.Selector())
 	} else {
-		place, err = w.writeByIDs(ids, place.next)
+		place, err = w.writeByIDs(ids, place.next, q.Selector())
 	}
 	if err != nil {
 		return nil, err
@@ -49,8 +53,8 @@ func getByIDs(c *call, v View) (*reply, error) {
 }
 
 // writeByIDs writes a page of the documents that have the ids from position next on, each of which means at most one
-// document. It returns where the next page begins.
-func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
+// document. It leaves out those that wanted doesn't select, and returns where the next page begins.
+func (w *contentWriter) writeByIDs(ids []string, next int, wanted *snippet.Selector) (idsPlace, error) {
 	lookup := w.c.lookup()
 	keys := make([]snippet.Key, len(ids))
 	for i, id := range ids {
@@ -78,24 +82,33 @@ func (w *contentWriter) writeByIDs(ids []string, next int) (idsPlace, error) {
 		if lookup.Missing(doc) {
 			continue
 		}
-		w.comma(written)
-		written++
-		if err := w.document(doc, w.c.query.withSnippets); err != nil {
+		if err := w.writeIfSelected(doc, wanted, &written); err != nil {
 			return idsPlace{}, err
 		}
 	}
 	return idsPlace{next: next}, nil
 }
 
-// ids returns the ids of the query without duplicates, and notes whose documents they mean. with lists the only other
-// parameters that may be combined with ids.
+// writeIfSelected writes a document as the next item of a list, if wanted selects it. written counts the items.
+func (w *contentWriter) writeIfSelected(doc *snippet.Document, wanted *snippet.Selector, written *int) error {
+	if matches, err := wanted.Matches(w.c.ctx(), doc); !matches {
+		return err
+	}
+	w.comma(*written)
+	*written++
+	return w.document(doc, w.c.query.withSnippets)
+}
+
+// ids returns the ids of the query without duplicates, and notes whose documents they mean. Beside a filter's
+// parameters, only those in with may be combined with ids.
 func (c *call) ids(with ...string) (_ []string, err error) {
-	with = append(with, ownerParams...)
+	with = append(append(with, wire.ParamID), filterParams...)
 	if c.documentOwner, err = c.owner(); err != nil {
 		return nil, err
 	}
 	for name := range c.params {
-		if name != wire.ParamID && !slices.Contains(with, name) && !slices.Contains(c.route.kindParams(), name) {
+		_, isField := c.route.metadataField(name)
+		if !isField && !slices.Contains(with, name) && !slices.Contains(c.route.kindParams(), name) {
 			return nil, apierr.Param(name, "and id exclude each other: the ids say which documents are meant")
 		}
 	}
@@ -118,18 +131,21 @@ func (c *call) ids(with ...string) (_ []string, err error) {
 	return ids, nil
 }
 
-// deleteByIDs deletes the documents that the query names. Missing ones are left out.
-func (c *call) deleteByIDs() (*command.Mutation, error) {
+// deleteByIDs deletes the documents that the query names, as far as they meet q's conditions. Missing ones are left out.
+func (c *call) deleteByIDs(q snippet.ListQuery) (*command.Result, error) {
 	ids, err := c.ids()
 	if err != nil {
 		return nil, err
 	}
+	if hasConditions(q) {
+		return c.write.DeleteAmong(c.ctx(), ids, q)
+	}
 	if c.documentOwner.IsZero() {
 		c.write.FindOwners(c.ctx(), ids)
 	}
-	return &command.Mutation{Collection: c.collection, Op: &command.Mutation_DeleteDocuments{
+	return c.propose(&command.Mutation{Collection: c.collection, Op: &command.Mutation_DeleteDocuments{
 		DeleteDocuments: &command.DeleteDocuments{Ids: ids},
-	}}, nil
+	}}, nil)
 }
 
 // patchDocuments merges metadata into the documents that a filter finds, up to snippet.MaxOwnerDelete at a time.

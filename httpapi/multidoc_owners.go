@@ -60,8 +60,8 @@ func (p idsPlace) isIn(ids []string) bool {
 }
 
 // writeAllOwners writes a page of the documents that have the ids, in the order of the ids and then by owner. It
-// returns where the next page begins.
-func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, error) {
+// leaves out those that wanted doesn't select, and returns where the next page begins.
+func (w *contentWriter) writeAllOwners(ids []string, from idsPlace, wanted *snippet.Selector) (idsPlace, error) {
 	if from.next == len(ids) {
 		return from, nil
 	}
@@ -94,13 +94,12 @@ func (w *contentWriter) writeAllOwners(ids []string, from idsPlace) (idsPlace, e
 	}
 	found := page.Documents
 	slices.SortStableFunc(found, func(a, b snippet.Document) int { return cmp.Compare(positionOf(a), positionOf(b)) })
-	end := from
+	end, written := from, 0
 	for i := range found {
 		if w.size() >= contentPageBytes {
 			return end, nil
 		}
-		w.comma(i)
-		if err := w.document(&found[i], w.c.query.withSnippets); err != nil {
+		if err := w.writeIfSelected(&found[i], wanted, &written); err != nil {
 			return from, err
 		}
 		end = idsPlace{next: positionOf(found[i]), after: found[i].Key()}

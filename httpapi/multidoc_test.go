@@ -56,7 +56,7 @@ func TestManyIDs(t *testing.T) {
 		t.Errorf("deleted %+v", deleted)
 	}
 	many := strings.Repeat("&id=x", snippet.MaxPage+1)
-	for _, query := range []string{"id=d1&limit=5", "id=d1&filter={}", "id=", many[1:], "id=d1&cursor=x"} {
+	for _, query := range []string{"id=d1&limit=5", "id=d1&order=id", "id=", many[1:], "id=d1&cursor=x"} {
 		if p := n.want(t, 400, nil, "GET", notes+"/docs?"+query, "").problem(t); p.Code != wire.CodeInvalidParameter {
 			t.Errorf("%.40s: %+v", query, p)
 		}
@@ -66,6 +66,39 @@ func TestManyIDs(t *testing.T) {
 	n.want(t, 200, nil, "POST", notes+"/batch", `{"operations":[
 		{"op":"delete_doc","id":"none","missing_ok":true},{"op":"delete_doc","id":"d0","missing_ok":true}]}`)
 	n.want(t, 404, nil, "GET", notes+"/docs/d0", "")
+}
+
+func TestAFilterNarrowsIDs(t *testing.T) {
+	for _, kind := range []string{"global", "per_owner"} {
+		n := startNode(t, nil)
+		n.want(t, 201, nil, "PUT", notes, `{"ids":"`+kind+`"}`)
+		for id, team := range map[string]string{"a": "ops", "b": "dev", "c": "ops", "d": "ops"} {
+			n.want(t, 201, nil, "PUT", notes+"/docs/"+id, `{"content":"x","metadata":{"team":"`+team+`"}}`)
+		}
+		n.want(t, 201, nil, "PUT", notes+"/docs/e",
+			`{"content":"x","metadata":{"team":"ops"},"owner":{"type":"user","id":"ann"}}`)
+		const named = notes + "/docs?id=c&id=b&id=none&id=e&id=a"
+		found := func(query string) string {
+			var page wire.DocumentList
+			n.want(t, 200, &page, "GET", named+query, "")
+			return strings.Join(idsOf(page.Items), "")
+		}
+		for query, want := range map[string]string{
+			"&metadata.team=ops": "cea", `&filter={"team":"dev"}`: "b", "&created_before=2001-01-01T00:00:00Z": "",
+			"&metadata.team=ops&owner_type=user&owner_id=ann": "e",
+		} {
+			if got := found(query); got != want {
+				t.Errorf("%s ids, %s: found %q, want %q", kind, query, got, want)
+			}
+		}
+		n.want(t, 400, nil, "DELETE", named+"&filter={}", "")
+		n.want(t, 400, nil, "DELETE", named+`&filter={"id":{"$ne":"a"}}`, "")
+		n.want(t, 200, nil, "DELETE", named+"&metadata.team=ops", "")
+		// With ids per owner, ids alone don't delete an owner's document, so they don't with a filter either.
+		if got, want := found("&id=d"), map[string]string{"global": "bd", "per_owner": "bed"}[kind]; got != want {
+			t.Errorf("%s ids: %q are left, want %q", kind, got, want)
+		}
+	}
 }
 
 func TestAppend(t *testing.T) {

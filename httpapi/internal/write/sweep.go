@@ -193,6 +193,54 @@ func (o *Operation) DeleteByFilter(
 	return o.proposeFound(ctx, m, found)
 }
 
+// DeleteAmong deletes those of the documents with these ids that meet a query's conditions. As in a deletion by ids
+// alone, the ids mean the documents of q.Owner, or with ids per owner and no q.Owner the ownerless ones.
+func (o *Operation) DeleteAmong(ctx context.Context, ids []string, q snippet.ListQuery) (*command.Result, error) {
+	found, err := o.findAmong(ctx, ids, q)
+	if err != nil {
+		return nil, err
+	}
+	return o.Propose(ctx, &command.Mutation{Collection: o.Collection, Op: &command.Mutation_DeleteDocuments{
+		DeleteDocuments: &command.DeleteDocuments{Documents: found},
+	}}, q.Owner)
+}
+
+func (o *Operation) findAmong(
+	ctx context.Context, ids []string, q snippet.ListQuery,
+) (found []*command.FoundDocument, _ error) {
+	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Linearizable})
+	if err != nil {
+		return nil, err
+	}
+	defer v.Close()
+	o.Found = OwnerCounts{}
+	coll, err := v.Collection(o.Collection)
+	if err != nil || coll == nil { // the state machine refuses the write, or replays an earlier result
+		return nil, err
+	}
+	wanted, rows := q.Selector(), budget.RowsOf(ctx)
+	used := rows.Used()
+	for _, id := range ids {
+		d, err := query.Document(v, coll.ID, query.Lookup{Owner: q.Owner}.Key(coll, id))
+		matches := false
+		if d != nil {
+			matches, err = wanted.Matches(ctx, d)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if matches {
+			found = append(found, command.Found(d))
+			o.Found[d.Owner]++
+		}
+		rows.Rewind(used)
+	}
+	if len(found) == 0 {
+		return nil, nil
+	}
+	return found, query.CheckBuiltInFields(ctx, v, coll, q)
+}
+
 // PatchByFilter is DeleteByFilter for a patch of the metadata, which must be canonical.
 func (o *Operation) PatchByFilter(
 	ctx context.Context, q snippet.ListQuery, requestHash, patch []byte,

@@ -105,7 +105,7 @@ def test_failure_while_saving(db: snipdb.Client, name: str, monkeypatch: pytest.
     def fail(*_: object, **__: object) -> None:
         raise ConnectionError
 
-    monkeypatch.setattr(saver._docs, "put", fail)  # after the parts of the value
+    monkeypatch.setattr(saver._docs, "batch", fail)  # after the parts of the value
     with pytest.raises(ConnectionError):
         save(saver, config, state=random.Random(1).randbytes(1_600_000))
     assert db.collection(name).count() == 4
@@ -245,3 +245,32 @@ def test_ids_per_owner(db: snipdb.Client, name: str) -> None:
         saver.prune(["t1"])
     assert [values(saver) for saver in savers] == [{"large": state} for state in states]
     assert db.collection(name).count() == 3 * 2
+
+
+def test_a_turn_of_a_long_chat_takes_few_requests(
+    db: snipdb.Client, name: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    builder = StateGraph(MessagesState).add_node("a", lambda _: {"messages": [("ai", "Yes.")]}).set_entry_point("a")
+    graph: Any = builder.compile(checkpointer=SnipdbSaver(db, name))
+    graph.invoke({"messages": [("user", f"Question {i}") for i in range(100)]}, THREAD)
+    sent = Mock()
+    send = httpx.HTTPTransport.handle_request
+    monkeypatch.setattr(httpx.HTTPTransport, "handle_request", lambda *given: sent() and send(*given))
+    for _ in range(10):
+        graph.invoke({"messages": [("user", "And now?")]}, THREAD)
+    assert 70 <= sent.call_count <= 90
+    assert len(graph.get_state(THREAD).values["messages"]) == 121
+
+
+def test_writes_of_two_processes_before_their_checkpoint_are_kept(db: snipdb.Client, name: str) -> None:
+    saver = SnipdbSaver(db, name)
+    checkpoint = empty_checkpoint()
+    config: Any = {"configurable": THREAD["configurable"] | {"checkpoint_id": checkpoint["id"]}}
+    saver.put_writes(config, [("a", 1)], "first")
+    docs = db.collection(name)
+    (doc,) = docs.list()
+    docs.append(doc.id, saver._to_text("t1", ("second", "", [(0, "a", 2)])))
+    saver.put(THREAD, checkpoint, {}, {})
+    found = saver.get_tuple(config)
+    assert found
+    assert found.pending_writes == [("first", "a", 1), ("second", "a", 2)]

@@ -1,4 +1,4 @@
-"""Maximal marginal relevance, as LangChain's own stores compute it. LangChain's function would need NumPy."""
+"""Maximal marginal relevance, as LangChain's own stores compute it. LangChain's function takes only cosines."""
 
 from __future__ import annotations
 
@@ -18,16 +18,17 @@ def cosine(a: Sequence[float] | None, b: Sequence[float] | None) -> float:
 
 def choose(hits: Sequence[snipdb.Hit], similarities: Sequence[float], k: int, lambda_mult: float) -> list[snipdb.Hit]:
     """Return k hits that are similar to the query, and not to each other. The first is the most similar one."""
-    overlaps = dict.fromkeys(range(len(hits)), -math.inf)  # of the hits that are left, with the nearest chosen one
-    chosen: list[snipdb.Hit] = []
+    import numpy as np  # noqa: PLC0415  # it takes long to load, and only this search needs it
 
-    def gain(i: int) -> float:
-        return lambda_mult * similarities[i] - (1 - lambda_mult) * overlaps[i] if chosen else similarities[i]
-
-    while overlaps and len(chosen) < k:
-        best = max(overlaps, key=gain)
-        del overlaps[best]
-        chosen.append(hits[best])
-        for i, overlap in overlaps.items():
-            overlaps[i] = max(overlap, cosine(hits[i].vector, hits[best].vector))
-    return chosen
+    length = max((len(hit.vector or ()) for hit in hits), default=0)
+    vectors = np.array([hit.vector or [0.0] * length for hit in hits], ndmin=2)  # a hit by words may have no vector
+    vectors /= np.maximum(np.linalg.norm(vectors, axis=1, keepdims=True), np.finfo(float).tiny)
+    gains = relevance = np.array(similarities, dtype=float)
+    overlaps = np.full(len(hits), -np.inf)  # of each hit with the nearest chosen one
+    chosen: list[int] = []
+    while len(chosen) < min(k, len(hits)):
+        chosen.append(int(gains.argmax()))
+        overlaps = np.maximum(overlaps, vectors @ vectors[chosen[-1]])
+        gains = lambda_mult * relevance - (1 - lambda_mult) * overlaps
+        gains[chosen] = -np.inf
+    return [hits[i] for i in chosen]

@@ -15,9 +15,12 @@ from __future__ import annotations
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import lru_cache
 from hashlib import blake2b
 from itertools import islice
 from operator import itemgetter
+from threading import Lock
 from typing import Any, NamedTuple
 
 import snipdb
@@ -44,6 +47,7 @@ MAX_FILTERED = 1000  # characters of metadata that the nodes filter by
 BLOB_BYTES = 4096  # a channel value of this size is worth documents of its own
 MAX_BLOBS = 200  # of a checkpoint, so that they fit into its metadata
 MIN_HISTORY_PAGE = 16  # checkpoints
+MAX_SEEN = 256  # checkpoints
 
 
 class _Blob(NamedTuple):
@@ -62,6 +66,24 @@ class _State(NamedTuple):
     checkpoint: Checkpoint
     metadata: CheckpointMetadata
     parent: str | None
+
+
+@dataclass
+class _Seen:
+    """What this process knows of a checkpoint's document. It only saves requests: the nodes check each assumption."""
+
+    lock: Lock = field(default_factory=Lock)
+    """Held while the document is created, so that a checkpoint and its first writes don't race for that."""
+    exists: bool = False
+    writes: Sequence[str] = ()
+    """The texts with which put_writes has created the document, at `revision`, while the checkpoint is missing."""
+    revision: int = 0
+    blobs: Sequence[_Blob] | None = None
+
+
+@lru_cache(MAX_SEEN)
+def _seen(_collection: str, _id: str) -> _Seen:
+    return _Seen()
 
 
 class SnipdbSaver(BaseCheckpointSaver[int]):
@@ -88,7 +110,10 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
     def get_tuple(self, config: RunnableConfig) -> CheckpointTuple | None:
         """Return the checkpoint that the config names, or the latest."""
         doc = self._find(config)
-        return self._tuple(doc, {}) if doc else None
+        if not doc:
+            return None
+        _seen(self._docs.name, doc.id).exists = True
+        return self._tuple(doc, {})
 
     def list(
         self,
@@ -132,7 +157,8 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         metadata = get_serializable_checkpoint_metadata(config, metadata)
         parent = get_checkpoint_id(config)
         about = {"saved": True, "name": name, "namespace": namespace, "metadata": _filtered(metadata)}
-        if blobs := self._put_blobs(config, checkpoint, new_versions):
+        blobs, parts = self._split_blobs(config, checkpoint, new_versions)
+        if blobs:
             about["blobs"] = blobs
             outside = [blob.channel for blob in blobs]
             small = {
@@ -143,7 +169,15 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         else:
             state = self._to_text(thread, (checkpoint, metadata, parent))
         id = self._id(name, thread, namespace)
-        if not self._create(id, thread, state, about):
+        seen = _seen(self._docs.name, id)
+        with seen.lock:
+            early, seen.writes = seen.writes, ()
+            doc = {"id": id, "text": [state], "metadata": about}
+            with_writes = doc | {"text": [state, *early], "revision": seen.revision}
+            is_stored = (early and self._put(thread, with_writes, parts)) or self._put(thread, doc, parts)
+            seen.exists, seen.blobs = True, blobs
+        if not is_stored:
+            self._put_parts(thread, parts)
             self._of(thread).update(
                 id, lambda doc: {"text": [state, *_writes(doc)], "metadata": {"blobs": None} | about}
             )
@@ -157,12 +191,19 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         id = self._id(config["configurable"]["checkpoint_id"], thread, namespace)
         numbered = [(WRITES_IDX_MAP.get(channel, i), channel, value) for i, (channel, value) in enumerate(writes)]
         text = self._to_text(thread, (task_id, task_path, numbered))
+        doc = {"id": id, "text": [text], "metadata": {"namespace": namespace}}
+        seen = _seen(self._docs.name, id)
+        with seen.lock:
+            is_first, seen.exists, seen.writes = not seen.exists, True, ()
+            if is_first and (revision := self._put(thread, doc, {})):
+                seen.writes, seen.revision = [text], revision
+                return
         try:
             self._of(thread).append(id, text)
         except snipdb.Error as error:
             if error.code != "not_found":
                 raise
-            if not self._create(id, thread, text, {"namespace": namespace}):
+            if not self._put(thread, doc, {}):
                 self._of(thread).append(id, text)
 
     def delete_thread(self, thread_id: str) -> None:
@@ -289,15 +330,23 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
         docs = self._docs if thread is None else self._of(thread)
         return docs.list((where or {}) | scope, order="-id", consistency="linearizable", **more)
 
-    def _create(self, id: str, thread: str, text: str, metadata: dict[str, Any]) -> bool:
-        """Create a document, or return False if there is one."""
+    def _put(self, thread: str, doc: dict[str, Any], parts: dict[str, str]) -> int:
+        """Create a document with its continuation documents, or replace the one that has its "revision".
+
+        Return its new revision, or 0 if the stored document isn't as expected.
+        """
+        if sum(map(len, [*doc["text"], *parts.values()])) > PART:  # too much for one batch
+            self._put_parts(thread, parts)
+            parts.clear()
+        doc = doc | {"owner": self._owner(thread), "metadata": doc["metadata"] | self._tag(thread)}
+        doc["new"] = "revision" not in doc
         try:
-            self._docs.put(id, text, owner=self._owner(thread), metadata=metadata | self._tag(thread), new=True)
+            stored = self._docs.batch({"op": "put"} | one for one in [*self._part_documents(thread, parts), doc])
         except snipdb.Error as error:
-            if error.code == "already_exists":
-                return False
+            if error.code in ("already_exists", "revision_mismatch", "not_found"):
+                return 0
             raise
-        return True
+        return stored[-1].revision
 
     def _delete(self, docs: Iterable[snipdb.Document]) -> None:
         """Delete checkpoints, and then the continuation documents that no other checkpoint refers to."""
@@ -340,30 +389,40 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     # Blobs.
 
-    def _put_blobs(self, config: RunnableConfig, checkpoint: Checkpoint, changed: ChannelVersions) -> Sequence[_Blob]:
-        """Store the large values that the parent doesn't have, and return references to all large values."""
-        thread, namespace = _place(config)
+    def _split_blobs(
+        self, config: RunnableConfig, checkpoint: Checkpoint, changed: ChannelVersions
+    ) -> tuple[Sequence[_Blob], dict[str, str]]:
+        """Return references to all large values, and the continuation documents of those that the parent lacks."""
         encoded = ((channel, self.serde.dumps_typed(value)) for channel, value in checkpoint["channel_values"].items())
         large = sorted((one for one in encoded if len(one[1][1]) >= BLOB_BYTES), key=lambda one: -len(one[1][1]))
-        inherited: dict[str, _Blob] = {}
-        if large and (parent := get_checkpoint_id(config)):
-            docs = self._of(thread).get([self._id(parent, thread, namespace)], texts=False, consistency="linearizable")
-            inherited = {blob.channel: blob for doc in docs for blob in _blobs(doc)}
-        blobs = []
-        parts: dict[str, str] = {}
+        values = {}
         for channel, (kind, data) in large[:MAX_BLOBS]:
             version = str(checkpoint["channel_versions"].get(channel, ""))
             digest = blake2b(kind.encode() + b" " + data, digest_size=16).hexdigest()
-            old = inherited.get(channel)
+            values[channel] = _Blob(channel, version, digest, ""), kind, data
+
+        def is_unchanged(old: _Blob) -> bool:
+            new = values[old.channel][0] if old.channel in values else None
             # The digest alone won't do: an encrypting serializer returns other bytes each time.
-            if old and (old.digest == digest or (version and old.version == version and channel not in changed)):
-                blobs.append(old._replace(version=version))
-                continue
-            text, more = _encode(kind, data, inline=0)
-            blobs.append(_Blob(channel, version, digest, text))
+            has_version = new and new.version and old.version == new.version and old.channel not in changed
+            return bool(new and (old.digest == new.digest or has_version))
+
+        inherited: dict[str, str] = {}
+        if values and (parent := get_checkpoint_id(config)):
+            thread, namespace = _place(config)
+            id = self._id(parent, thread, namespace)
+            # Even a known parent is read before it passes a value on, because somebody may have deleted it since.
+            known = _seen(self._docs.name, id).blobs
+            if known is None or any(map(is_unchanged, known)):
+                docs = self._of(thread).get([id], texts=False, consistency="linearizable")
+                inherited = {old.channel: old.text for doc in docs for old in _blobs(doc) if is_unchanged(old)}
+        blobs = []
+        parts: dict[str, str] = {}
+        for blob, kind, data in values.values():
+            text, more = (inherited[blob.channel], {}) if blob.channel in inherited else _encode(kind, data, inline=0)
+            blobs.append(blob._replace(text=text))
             parts |= more
-        self._put_parts(thread, parts)
-        return blobs
+        return blobs, parts
 
     def _get_blobs(
         self, doc: snipdb.Document, loaded: dict[str, tuple[str, bytes]], only: set[str] | None = None
@@ -385,15 +444,11 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
 
     def _put_parts(self, thread: str, parts: Mapping[str, str]) -> None:
         if parts:
-            self._docs.put_many(
-                {
-                    "id": self._part(name, thread),
-                    "text": part,
-                    "owner": self._owner(thread),
-                    "metadata": self._tag(thread),
-                }
-                for name, part in parts.items()
-            )
+            self._docs.put_many(self._part_documents(thread, parts))
+
+    def _part_documents(self, thread: str, parts: Mapping[str, str]) -> Iterator[dict[str, Any]]:
+        common = {"owner": self._owner(thread), "metadata": self._tag(thread)}
+        return ({"id": self._part(name, thread), "text": part, **common} for name, part in parts.items())
 
     def _from_text(self, thread: str, text: str) -> Any:
         return self.serde.loads_typed(self._decode(thread, {text})[text])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import warnings
 from asyncio import to_thread
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from importlib.util import find_spec
 from types import EllipsisType
 from typing import Any, TypeAlias
@@ -17,6 +17,7 @@ if find_spec("snipdb") is None:  # it is no declared dependency, because pip wou
         name="snipdb",
     )
 
+import numpy as np
 import snipdb
 from llama_index.core.base.embeddings.base import similarity
 from llama_index.core.bridge.pydantic import PrivateAttr
@@ -103,13 +104,7 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         )
 
     def get_nodes(self, node_ids: list[str] | None = None, filters: MetadataFilters | None = None) -> list[BaseNode]:
-        if node_ids is None:
-            return [_node(doc.metadata, doc.text) for doc in self._collection.list(where=_where(filters))]
-        docs = self._collection.get(node_ids)
-        if filters:
-            wanted = self._matching(node_ids, filters)
-            docs = [doc for doc in docs if doc.id in wanted.get(doc.owner, ())]
-        return [_node(doc.metadata, doc.text) for doc in docs]
+        return [_node(doc.metadata, doc.text) for doc in self._matching(node_ids, filters, texts=True)]
 
     def delete(self, ref_doc_id: str, **unknown: Any) -> None:
         _check_unknown("delete", unknown, deletes_all=False)
@@ -126,7 +121,10 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         if ids is not None and wanted is None:
             self._collection.delete(ids)
             return
-        for owner, owned in self._matching(ids, wanted).items():
+        by_owner: dict[snipdb.Owner | None, list[str]] = {}  # several owners may have the same id
+        for doc in self._matching(ids, wanted, texts=False):
+            by_owner.setdefault(doc.owner, []).append(doc.id)
+        for owner, owned in by_owner.items():
             (self._collection.for_owner(owner) if owner else self._collection).delete(owned)
 
     def clear(self) -> None:
@@ -158,9 +156,13 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         more = {"syntax": "plain"} | more | options
         hits: list[snipdb.Hit] = self._collection.search(where=where, limit=limit, **selection, **more)
         if diverse and hits:
+            # With its own measure, LlamaIndex would convert both lists to arrays for each pair that it compares.
+            vectors = np.array([query.query_embedding, *(hit.vector for hit in hits)], dtype=float)
+            vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
             _, chosen = get_top_k_mmr_embeddings(
-                query.query_embedding or [],
-                [hit.vector or [] for hit in hits],
+                vectors[0],
+                [*vectors[1:]],
+                similarity_fn=np.dot,
                 similarity_top_k=query.similarity_top_k,
                 mmr_threshold=threshold,
             )
@@ -194,15 +196,18 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         return await to_thread(self.query, query, **more)
 
     def _matching(
-        self, node_ids: list[str] | None, filters: MetadataFilters | None
-    ) -> dict[snipdb.Owner | None, set[str]]:
-        """Return the ids of the matching nodes by owner, because several owners may have the same id."""
-        wanted = None if node_ids is None else set(node_ids)
-        found: dict[snipdb.Owner | None, set[str]] = {}
-        for doc in self._collection.list(where=_where(filters), texts=False):
-            if wanted is None or doc.id in wanted:
-                found.setdefault(doc.owner, set()).add(doc.id)
-        return found
+        self, node_ids: list[str] | None, filters: MetadataFilters | None, *, texts: bool
+    ) -> Iterable[snipdb.Document]:
+        where = _where(filters)
+        if node_ids is None:
+            return self._collection.list(where=where, texts=texts)
+        try:
+            return self._collection.get(node_ids, where=where, texts=texts)
+        except snipdb.Error as error:
+            if "exclude each other" not in error.detail:  # the last release's nodes take no filter beside ids
+                raise
+        wanted = {(doc.owner, doc.id) for doc in self._collection.list(where=where, texts=False)}
+        return [doc for doc in self._collection.get(node_ids, texts=texts) if (doc.owner, doc.id) in wanted]
 
 
 def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> None:

@@ -14,7 +14,7 @@ from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, overl
 from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster, Consistency
 from ._collection import Calls, Documents
-from ._conditions import Omitted, OwnerPair, is_forced, stated
+from ._conditions import Omitted, OwnerPair, Where, is_forced, stated
 from ._data import CollectionInfo, Document, Id, Ids, Quota, as_owner
 from ._http import AsyncConnections, Connections, options
 from ._settings import Settings, list_collections
@@ -152,23 +152,30 @@ class Collection(_Collection["Client"]):
     ) -> Document | None: ...
     @overload
     def get(
-        self, ids: Iterable[Id], *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
+        self,
+        ids: Iterable[Id],
+        *,
+        where: Where | None = ...,
+        texts: bool = ...,
+        vectors: bool = ...,
+        consistency: Consistency | None = ...,
     ) -> Documents: ...
 
     def get(
         self,
         ids: Id | Iterable[Id],
         *,
+        where: Where | None = None,
         texts: bool = True,
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Document | Documents | None:
         """Return a document, or None. For several ids, a list of those that exist, in that order.
 
-        texts=False leaves the texts out of such a list, which is quicker.
+        `where` narrows such a list. texts=False leaves its texts out, which is quicker.
         """
         found: Document | Documents | None = self._client._run(
-            self._calls.get(ids, texts=texts, vectors=vectors, consistency=consistency)
+            self._calls.get(ids, where=where, texts=texts, vectors=vectors, consistency=consistency)
         )
         return found
 
@@ -211,23 +218,30 @@ class AsyncCollection(_Collection["AsyncClient"]):
     ) -> Document | None: ...
     @overload
     async def get(
-        self, ids: Iterable[Id], *, texts: bool = ..., vectors: bool = ..., consistency: Consistency | None = ...
+        self,
+        ids: Iterable[Id],
+        *,
+        where: Where | None = ...,
+        texts: bool = ...,
+        vectors: bool = ...,
+        consistency: Consistency | None = ...,
     ) -> Documents: ...
 
     async def get(
         self,
         ids: Id | Iterable[Id],
         *,
+        where: Where | None = None,
         texts: bool = True,
         vectors: bool = False,
         consistency: Consistency | None = None,
     ) -> Document | Documents | None:
         """Return a document, or None. For several ids, a list of those that exist, in that order.
 
-        texts=False leaves the texts out of such a list, which is quicker.
+        `where` narrows such a list. texts=False leaves its texts out, which is quicker.
         """
         found: Document | Documents | None = await self._client._run(
-            self._calls.get(ids, texts=texts, vectors=vectors, consistency=consistency)
+            self._calls.get(ids, where=where, texts=texts, vectors=vectors, consistency=consistency)
         )
         return found
 
