@@ -385,8 +385,15 @@ def as_ids(ids: Any) -> list[str]:
     return [identifier(id) for id in ([ids] if is_one_id(ids) else ids)]
 
 
+def _is_floats(value: Any, dimensions: int) -> bool:
+    """Report whether a value is a plain NumPy array of floats. A masked one is not."""
+    return type(value).__name__ == "ndarray" and value.ndim == dimensions and value.dtype.kind == "f"
+
+
 def to_base64(vector: Any) -> str:
     """Encode a vector as little-endian float32: half the size of JSON numbers, and quicker to read."""
+    if _is_floats(vector, 1):
+        return base64.b64encode(vector.astype("<f4", copy=False).tobytes()).decode()
     if hasattr(vector, "tolist"):  # NumPy's or PyTorch's
         vector = vector.tolist()
     if isinstance(vector, Mapping | AbstractSet):
@@ -427,7 +434,9 @@ def snippets(texts: list[str], vectors: Any, model: str | None) -> list[dict[str
         return [{"content": text} for text in texts]
     if isinstance(vectors, Mapping | AbstractSet):
         raise TypeError(f"vectors are sequences of numbers, not a {type(vectors).__name__}")
-    vectors = vectors.tolist() if hasattr(vectors, "tolist") else list(vectors)
+    if len(texts) == 1 and _is_floats(vectors, 1) and len(vectors):
+        vectors = [vectors]
+    vectors = vectors.tolist() if hasattr(vectors, "tolist") and not _is_floats(vectors, 2) else list(vectors)
     if len(texts) == 1 and vectors and not hasattr(vectors[0], "__len__") and vectors[0] is not None:
         vectors = [vectors]
     if len(vectors) != len(texts):
