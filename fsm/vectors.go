@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -20,6 +21,7 @@ func (c *change) setVectors(in *command.SetVectors) (*command.Result, error) {
 	if err := snippet.ValidateModel("model", in.GetModel()); err != nil {
 		return nil, invalid(err)
 	}
+	c.topics = append(c.topics, feed.Embedded(c.name))
 	r := &command.Result{Outcome: command.Outcome_UPDATED}
 	switch cmp.Or(in.GetSpace(), c.coll.ID) {
 	case c.coll.VectorSpace():

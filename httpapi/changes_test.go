@@ -39,7 +39,7 @@ func (b *backend) Changes(ctx context.Context, c contract.Consistency, in *feed.
 }
 
 func (b *backend) AwaitChange(ctx context.Context, in *feed.Request) {
-	wake, topics := make(chan struct{}, 1), feed.Topics(in.Collection, in.Owner)
+	wake, topics := make(chan struct{}, 1), in.Topics()
 	defer b.state.Notifier().Subscribe(in.Cursor.Positions[0].Complete(), wake, topics...)()
 	select {
 	case <-wake:

@@ -56,6 +56,9 @@ type importLine struct {
 	// must be applied in their order.
 	before *importLine
 	result wire.ImportResult
+	// If the line was applied with wait=embedded, the writer takes its texts, and the log index that has them.
+	texts []write.Texts
+	index uint64
 	// stops is set if the import ends with this line. That happens after any error with stop_on_error, and otherwise
 	// after an error of the node, which the following lines would meet too.
 	stops bool
@@ -443,6 +446,9 @@ func (im *importRun) apply(ctx, waits context.Context, line *importLine) error {
 	line.result.Revision = result.GetDocument().GetRevision()
 	line.result.VectorReport = p.Vectors
 	im.sample.Add(p)
+	if im.x.query.wait {
+		line.texts, line.index = p.Texts(result), result.GetIndex()
+	}
 	return nil
 }
 

@@ -125,6 +125,7 @@ func (im *importRun) write(ctx context.Context) error {
 	sum := importSum{stopOnError: im.x.query.stopOnError}
 	last := &sum.last
 	full := false
+	vectors := importWait{x: im.x, began: time.Now()}
 	for {
 		if len(im.queue) == 0 {
 			_ = flush() // the client may wait for these results; bufio repeats an error at the next write
@@ -137,6 +138,7 @@ func (im *importRun) write(ctx context.Context) error {
 			return fmt.Errorf("httpapi: import: write results: %w", err)
 		}
 		sum.add(&line.result)
+		vectors.add(ctx, line)
 		if line.stops && last.Code == "" {
 			last.Status = line.result.Status
 			last.Code = line.result.Code
@@ -163,6 +165,10 @@ func (im *importRun) write(ctx context.Context) error {
 	last.Done = true
 	im.explainEnd(last)
 	last.Warning = im.x.write.CompareVectors(ctx, &im.sample)
+	if im.x.query.wait && last.Code == "" {
+		_ = flush() // the client needn't send these lines again if it gives up the wait
+		vectors.finish(ctx, last)
+	}
 	text, err := jsonbody.Encode(last)
 	if err != nil {
 		return err

@@ -146,7 +146,7 @@ var (
 	exportParams  = append([]string{
 		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial, wire.ParamWithSavedAt,
 	}, filterParams...)
-	importParams = []string{wire.ParamStopOnError, wire.ParamResults}
+	importParams = []string{wire.ParamStopOnError, wire.ParamResults, wire.ParamWait}
 	fileParams   = []string{
 		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
 		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,

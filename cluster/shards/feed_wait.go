@@ -24,9 +24,9 @@ const (
 // awaitChange implements Shards.AwaitChange.
 func (cr *clusterReader) awaitChange(ctx context.Context, in *feed.Request) {
 	wake := make(chan struct{}, 1)
-	topics := feed.Topics(in.Collection, in.Owner)
+	topics := in.Topics()
 	for _, p := range in.Cursor.Positions {
-		if p.Shard == cr.o.Name {
+		if p.Shard == cr.o.Name || p.Shard == "" {
 			defer cr.o.State.Notifier().Subscribe(p.Complete(), wake, topics...)()
 		} else {
 			defer cr.client.remote(p.Shard).subscribe(p.Complete(), wake, topics)()
@@ -36,6 +36,16 @@ func (cr *clusterReader) awaitChange(ctx context.Context, in *feed.Request) {
 	case <-wake:
 	case <-ctx.Done():
 	}
+}
+
+// OtherShardsRead returns the positions at which the view has read other shards, for a wait for what follows them.
+func (v *view) OtherShardsRead() (positions []feed.Position) {
+	for name, remote := range v.remotes {
+		if remote.position.Index > 0 {
+			positions = append(positions, feed.Position{Shard: name, Start: remote.position.Index})
+		}
+	}
+	return positions
 }
 
 // watch is this node's copy of another shard's notifier.

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -18,9 +17,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
-
-// verifyPoll is how often the state of a running scan is fetched.
-const verifyPoll = 500 * time.Millisecond
 
 func (a *app) checkCommand() *cobra.Command {
 	var (
@@ -133,15 +129,12 @@ func (a *app) verify(ctx context.Context, endpoint string, rate int) (v *wire.Ve
 			err = errors.Join(err, stopErr)
 		}()
 	}
-	ticker := time.NewTicker(verifyPoll)
-	defer ticker.Stop()
+	var poller remote.Poller
 	for v.Status == wire.VerifyRunning {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !poller.Pause(ctx) {
 			return nil, ctx.Err()
 		}
-		if terminal(a.stderr) {
+		if terminal(a.stderr) && poller.IsSlow() {
 			fmt.Fprintf(a.stderr, "%s: %d rows, %s\n", v.Node, v.Rows, display.Size(uint64(v.Bytes)))
 		}
 		if v, _, err = cl.Verification(ctx, endpoint); err != nil {

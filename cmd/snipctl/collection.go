@@ -154,9 +154,6 @@ func collectionFields(c *wire.Collection) *table {
 	return t
 }
 
-// indexingPoll is how often a node's progress is fetched.
-const indexingPoll = 300 * time.Millisecond
-
 func (a *app) collectionReindex() *cobra.Command {
 	var (
 		in   wire.ReindexInput
@@ -197,6 +194,7 @@ func (a *app) waitIndexed(ctx context.Context, cl *client.Client, collection str
 	if err != nil {
 		return err
 	}
+	var poller remote.Poller
 	for _, node := range nodes.Items {
 		for {
 			c, _, err := cl.GetCollection(ctx, collection,
@@ -207,12 +205,10 @@ func (a *app) waitIndexed(ctx context.Context, cl *client.Client, collection str
 			if c.Indexing == nil {
 				break
 			}
-			if terminal(a.stderr) {
+			if terminal(a.stderr) && poller.IsSlow() {
 				fmt.Fprintf(a.stderr, "%s: %.0f %%\n", node.ID, 100*c.Indexing.Done)
 			}
-			select {
-			case <-time.After(indexingPoll):
-			case <-ctx.Done():
+			if !poller.Pause(ctx) {
 				return ctx.Err()
 			}
 		}

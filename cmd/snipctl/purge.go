@@ -7,16 +7,13 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
-
-// purgePoll is how often a running purge is asked for its progress.
-const purgePoll = 250 * time.Millisecond
 
 func (a *app) purgeCommand() *cobra.Command {
 	var in wire.PurgeInput
@@ -89,10 +86,9 @@ func (a *app) awaitPurge(
 ) (*wire.Purge, error) {
 	node := purge.Node
 	shown := map[string]string{} // the last step of each node
+	var poller remote.Poller
 	for purge.Status == wire.PurgeRunning {
-		select {
-		case <-time.After(purgePoll):
-		case <-ctx.Done():
+		if !poller.Pause(ctx) {
 			return nil, fmt.Errorf("%w; node %s goes on with the purge", ctx.Err(), node)
 		}
 		// If another purge has followed this one by now, it covers all that this one did.

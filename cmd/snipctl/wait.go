@@ -16,7 +16,7 @@ import (
 )
 
 // pollEvery is the interval at which wait checks its conditions.
-const pollEvery = 100 * time.Millisecond
+const pollEvery = 50 * time.Millisecond
 
 func (a *app) waitCommand() *cobra.Command {
 	var (

@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// embeddingPoll is how often the number of snippets without a vector is read.
-	embeddingPoll = 250 * time.Millisecond
 	// embeddingQuiet is how long a wait sees no progress before it asks the leaders why.
 	embeddingQuiet = time.Second
 	// embeddingStall is how long a wait sees no progress before it gives up. Model servers' rate limits last a minute.
@@ -148,11 +146,10 @@ func (a *app) followBacklog(
 		read = readOwnersBacklog
 	}
 	changed := time.Now()
+	var poller remote.Poller
 	for {
-		select {
-		case <-ctx.Done():
+		if !poller.Pause(ctx) {
 			return context.Cause(ctx)
-		case <-time.After(embeddingPoll):
 		}
 		now, err := read(ctx, cl, collection)
 		if ctx.Err() != nil {

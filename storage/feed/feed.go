@@ -143,6 +143,16 @@ type Request struct {
 	Limit      int
 	// Cursor is nil for a new consumer.
 	Cursor *Cursor
+	// AwaitsVectors makes a wait end with new vectors of the collection, instead of with a change.
+	AwaitsVectors bool
+}
+
+// Topics returns the topics that end a wait.
+func (r *Request) Topics() []Topic {
+	if r.AwaitsVectors {
+		return []Topic{Embedded(r.Collection), Deleted(r.Collection)}
+	}
+	return Topics(r.Collection, r.Owner)
 }
 
 // SnippetReader reads the snippets of a document from the state in which the document was read.

@@ -35,6 +35,9 @@ func Deleted(collection string) Topic {
 	return 1 + Topic(xxhash.Sum64String(collection)%(firstChangeTopic-1))
 }
 
+// Embedded returns the topic of an embedder's vectors for a collection. They are no changes of its feed.
+func Embedded(collection string) Topic { return Deleted(collection + "\x00vectors") }
+
 // Topics returns all topics that concern the consumer of a feed.
 func Topics(collection string, owner snippet.Owner) []Topic {
 	return []Topic{Changed(collection, owner), Deleted(collection), SlotsLeave}

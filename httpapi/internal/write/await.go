@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -11,75 +12,86 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// vectorPollInterval is how often a write with wait=embedded checks whether its texts have their vectors.
-const vectorPollInterval = 20 * time.Millisecond
+// vectorRecheck is how long a write with wait=embedded waits at most before it checks its texts again. New vectors wake
+// it earlier. Nothing does if a text is deleted, if the old model's server fails, or if its shard runs an older release.
+const vectorRecheck = 200 * time.Millisecond
 
 // HasTexts reports whether AwaitVectors has anything to wait for.
 func (o *Operation) HasTexts() bool { return len(o.texts) > 0 }
 
+// Expect adds texts to those for which AwaitVectors waits. It returns the number of writes that it then waits for.
+func (o *Operation) Expect(texts []Texts) int {
+	o.texts = append(o.texts, texts...)
+	return len(o.texts)
+}
+
 // AwaitVectors waits until the written texts have their vectors, so that vector searches find them. It returns false
-// if the deadline comes first, or the collection has no embedder.
+// if the deadline comes first, or the collection has no embedder. Either way, it then forgets the texts.
 func (o *Operation) AwaitVectors(ctx context.Context) bool {
+	defer func() { o.texts = nil }()
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)*9/10) // the rest is for the response
 	defer cancel()
-	pause := time.NewTicker(vectorPollInterval)
-	defer pause.Stop()
-	waiting := o.texts
-	for {
-		left, hasEmbedder, err := o.unembedded(ctx, waiting)
+	for ctx.Err() == nil {
+		read, err := o.dropEmbedded(ctx)
 		switch {
 		case err != nil:
 			return false // the write itself has succeeded, so this is no error of the request
-		case len(left) == 0:
+		case len(o.texts) == 0:
 			return true // o.Index now covers the vectors, for the client's next read on another node
-		case !hasEmbedder:
-			return false // nobody is going to make the vectors
 		}
-		waiting = left
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-			return false
-		}
+		pause, end := context.WithTimeout(ctx, vectorRecheck)
+		o.w.node.AwaitChange(pause, &feed.Request{Collection: o.Collection, Cursor: read, AwaitsVectors: true})
+		end()
 	}
+	return false
 }
 
-// unembedded returns those of the texts that still lack a vector. If none does, it advances o.Index to the state that
-// it has read.
-func (o *Operation) unembedded(
-	ctx context.Context, all []writtenTexts,
-) (waiting []writtenTexts, hasEmbedder bool, err error) {
+var errNoEmbedder = errors.New("the collection has no embedder to make the vectors")
+
+// dropEmbedded removes the first of o.texts as far as they have their vectors, and returns the state that it has read.
+// If no text is left, it advances o.Index to that state.
+func (o *Operation) dropEmbedded(ctx context.Context) (*feed.Cursor, error) {
 	v, err := o.w.node.View(ctx, contract.Consistency{Level: contract.Session, MinIndex: o.Index})
 	if err != nil {
-		return all, false, err
+		return nil, err
 	}
 	defer v.Close()
 	coll, err := v.Collection(o.Collection)
-	if err != nil || coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
-		return nil, false, err
+	if err != nil {
+		return nil, err
+	}
+	if coll == nil { // the texts of a deleted collection are gone, so none is left to wait for
+		o.texts = nil
+		return nil, nil
 	}
 	warning := o.w.oldModelWarning(ctx, coll)
-	for _, texts := range all {
-		embedded, err := texts.embedded(ctx, v, coll.ID, false)
+	index, term := v.AppliedPosition()
+	for ; len(o.texts) > 0; o.texts = o.texts[1:] {
+		embedded, err := o.texts[0].embedded(ctx, v, coll.ID, false)
 		if err == nil && !embedded && warning != "" {
 			o.Warning = cmp.Or(o.Warning, warning)
-			embedded, err = texts.embedded(ctx, v, coll.ID, true)
+			embedded, err = o.texts[0].embedded(ctx, v, coll.ID, true)
 		}
-		if err != nil {
-			return all, false, err
-		}
-		if !embedded {
-			waiting = append(waiting, texts)
+		switch {
+		case err != nil:
+			return nil, err
+		case !embedded && coll.LatestEmbedder() == "":
+			return nil, errNoEmbedder
+		case !embedded:
+			read := &feed.Cursor{Positions: []feed.Position{{Start: index}}}
+			if sharded, ok := v.(interface{ OtherShardsRead() []feed.Position }); ok {
+				read.Positions = append(read.Positions, sharded.OtherShardsRead()...)
+			}
+			return read, nil
 		}
 	}
-	if len(waiting) == 0 {
-		o.Index, o.Term = v.AppliedPosition()
-	}
-	return waiting, coll.LatestEmbedder() != "", nil
+	o.Index, o.Term = index, term
+	return nil, nil
 }
 
 // OldModels report whether a collection's old model still works during a model change.
@@ -125,8 +137,8 @@ func printableASCII(r rune) rune {
 	return r
 }
 
-// writtenTexts are the texts that one mutation has written to a document.
-type writtenTexts struct {
+// Texts are the texts that one mutation has written to a document.
+type Texts struct {
 	key snippet.Key
 	// hashes has the content hashes of the texts. They were written to consecutive snippets, beginning at index from.
 	hashes [][]byte
@@ -137,7 +149,7 @@ type writtenTexts struct {
 
 // embedded reports whether each of the texts has its vector or is gone. If waitingWillDo is set, a vector of the new
 // model counts too, although searches don't use that model until the switch.
-func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32, waitingWillDo bool) (bool, error) {
+func (w Texts) embedded(ctx context.Context, v query.View, coll uint32, waitingWillDo bool) (bool, error) {
 	doc, err := query.Document(v, coll, w.key)
 	if err != nil {
 		return false, err
@@ -167,10 +179,10 @@ func (w writtenTexts) embedded(ctx context.Context, v query.View, coll uint32, w
 	return !slices.ContainsFunc(snippets, pending), err
 }
 
-// textsOf returns the texts that a command has written.
-func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
+// Texts returns the texts that a proposal has written.
+func (p *Proposal) Texts(result *command.Result) (all []Texts) {
 	add := func(key snippet.Key, from int, snippets ...*command.SnippetInput) {
-		texts := writtenTexts{key: key, from: max(from, 0)}
+		texts := Texts{key: key, from: max(from, 0)}
 		for _, s := range snippets {
 			texts.hashes = append(texts.hashes, s.GetContentHash())
 		}
@@ -178,7 +190,7 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 			all = append(all, texts)
 		}
 	}
-	for i, m := range mutationsOf(c) {
+	for i, m := range mutationsOf(p.command) {
 		r := result // a batch has an item for each mutation
 		if i < len(result.GetItems()) {
 			r = result.GetItems()[i]
@@ -190,7 +202,7 @@ func textsOf(c *command.Command, result *command.Result) (all []writtenTexts) {
 			add(key, 0, op.PutDocument.GetSnippets()...)
 		case *command.Mutation_PatchDocument:
 			if op.PatchDocument.Title != nil {
-				all = append(all, writtenTexts{key: key, retitled: true})
+				all = append(all, Texts{key: key, retitled: true})
 			}
 		case *command.Mutation_AppendSnippets:
 			appended := op.AppendSnippets.GetSnippets()

@@ -227,7 +227,7 @@ func sampleMetadata(original json.RawMessage) json.RawMessage {
 
 // awaitVector polls a sample until it has its vector. It returns nil if the collection has no embedder.
 func (r *importRun) awaitVector(ctx context.Context, key string) ([]float32, error) {
-	const pollEvery = 50 * time.Millisecond
+	var poller remote.Poller
 	reader := r.collection
 	reader.withVectors = true
 	for deadline := time.Now().Add(r.models.timeout); ; {
@@ -251,9 +251,7 @@ func (r *importRun) awaitVector(ctx context.Context, key string) ([]float32, err
 			}
 			return nil, errors.New(reason)
 		}
-		select {
-		case <-time.After(pollEvery):
-		case <-ctx.Done():
+		if !poller.Pause(ctx) {
 			return nil, ctx.Err()
 		}
 	}

@@ -321,6 +321,8 @@ def test_a_wait_follows_the_progress(
         if "wait" not in request.url.params:
             return httpx.Response(200, text=json.dumps(result) + "\n")
         nodes.now += request.extensions["timeout"]["read"] * 0.9
+        if request.url.path.endswith("/import"):
+            return httpx.Response(200, text=json.dumps(result) + '\n{"done": true, "status": 202}\n')
         return httpx.Response(202, json=result)
 
     (tmp_path / "n1").write_text("text")
@@ -357,6 +359,8 @@ def test_vectors_from_before_a_write_are_no_progress(
         if request.method == "GET":
             return httpx.Response(200, json={"items": [result | {"snippets": texts}]})
         nodes.now += request.extensions["timeout"]["read"] * 0.9
+        if request.url.path.endswith("/import"):
+            return httpx.Response(200, text=json.dumps(result) + '\n{"done": true, "status": 202}\n')
         return httpx.Response(202, json=result)
 
     (tmp_path / "n1").write_text("text")
@@ -427,3 +431,22 @@ def test_failed_update_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
     begin = nodes.now
     assert notes.update("n1", lambda _: None).id == "n1"
     assert nodes.now == begin, caught  # whose traceback still has the first update
+
+
+@pytest.mark.parametrize(("takes_wait", "requests"), [(True, ["POST"]), (False, ["POST", "POST", "PUT", "GET", "GET"])])
+def test_put_many_polls_only_if_the_node_cannot_wait(takes_wait: bool, requests: list[str]) -> None:
+    sent = []
+
+    def answer(request: httpx.Request) -> httpx.Response:
+        sent.append(request.method)
+        if request.method != "POST":
+            return httpx.Response(200, json={"name": "notes", "embedder": "local", "items": []})
+        if "wait" in request.url.params and not takes_wait:
+            return httpx.Response(400, json={"code": "invalid_parameter", "field": "wait", "outcome": "not_applied"})
+        last = {"done": True, "status": 200} if takes_wait else {"done": True}
+        return httpx.Response(200, text='{"status": 201, "revision": 7}\n' + json.dumps(last) + "\n")
+
+    db = snipdb.Client(NODES[0])
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    db.collection("notes").put_many([("n1", "text")], wait="embedded")
+    assert sent == requests

@@ -17,9 +17,8 @@ async function putMany(scope, docs, options) {
     let waiting = [];
     const hadVectors = [];
     let size = 0;
-    const proxy = { maxChars: Infinity };
+    const sending = { maxChars: Infinity, wait, hasWaited: true };
     await scope.settings.prepare().catch(errors_js_1.failBeforeWrite);
-    const embedder = wait && (await scope.settings.embedder(call));
     const vectorWait = new waiting_js_1.VectorWait(scope, call);
     let changed = false;
     const fail = (error) => {
@@ -27,8 +26,11 @@ async function putMany(scope, docs, options) {
     };
     const flush = async () => {
         const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
+        sending.hasWaited = true;
+        if (!vectorWait.restart())
+            sending.wait = undefined;
         while (waiting.length > 0) {
-            const results = await importWithin(scope, proxy, waiting, call).catch(fail);
+            const results = await importWithin(scope, sending, waiting, call).catch(fail);
             for (const [i, result] of results.entries()) {
                 const { code, detail, status } = result;
                 if (code)
@@ -39,7 +41,7 @@ async function putMany(scope, docs, options) {
             waiting = waiting.slice(results.length);
         }
         size = 0;
-        if (embedder)
+        if (wait && !sending.hasWaited)
             await vectorWait.poll(sent);
     };
     for await (const doc of docs) {
@@ -71,8 +73,6 @@ async function putMany(scope, docs, options) {
             }
             continue;
         }
-        if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text)))
-            vectorWait.warnOfNoEmbedder();
         const line = JSON.stringify({ id, ...fields });
         if (waiting.length === maxImportLines || size + line.length > maxImportChars)
             await flush();
@@ -85,31 +85,38 @@ async function putMany(scope, docs, options) {
         throw new errors_js_1.PutManyError(errors, errors.length, changed);
     return ids;
 }
-async function importWithin(scope, proxy, docs, options) {
+async function importWithin(scope, sending, docs, options) {
     const some = [];
     let size = 0;
     for (const doc of docs) {
-        if (some.length > 0 && size + doc.line.length > proxy.maxChars)
+        if (some.length > 0 && size + doc.line.length > sending.maxChars)
             break;
         some.push(doc);
         size += doc.line.length;
     }
     try {
-        return await importLines(scope, some, options);
+        return await importLines(scope, sending, some, options);
     }
     catch (error) {
+        if (error instanceof errors_js_1.SnipdbError && error.field === "wait" && sending.wait) {
+            sending.wait = undefined;
+            return [];
+        }
         if (!(error instanceof errors_js_1.SnipdbError) || error.status !== 413 || error.code)
             throw error;
         if (some.length === 1)
             return [{ status: 413, code: "body_too_large", detail: error.detail }];
-        proxy.maxChars = size / 2;
+        sending.maxChars = size / 2;
         return [];
     }
 }
-async function importLines(scope, docs, options) {
+async function importLines(scope, sending, docs, options) {
     const lines = docs.map(({ line }) => line).join("\n");
     const type = "application/x-ndjson";
-    const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+    const query = new URLSearchParams(sending.wait ? { wait: sending.wait } : {});
+    const reply = await scope.create({ method: "POST", path: "/import", query, type, body: lines, ...options });
+    sending.hasWaited &&= reply.status === 200;
+    const results = reply.body;
     const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
     (0, scope_js_1.warnOfVectors)(sum("reembedded"), sum("other_model"));
     return results;

@@ -330,15 +330,17 @@ async function readLines(response, progressed) {
 function resultsOf(headers, lines) {
     const again = lines.findIndex(({ done, code = "", status }) => done || code === "not_found" || retryOf(code, status) !== "never");
     const results = again < 0 ? lines : lines.slice(0, again);
-    const index = Math.max(0, ...results.map(({ revision = 0 }) => revision));
+    const last = lines.at(-1);
+    const index = Math.max(last?.index ?? 0, ...results.map(({ revision = 0 }) => revision));
     const first = lines[0];
-    const warning = lines.at(-1)?.warning;
+    const warning = last?.warning;
     if (warning) {
         headers = new Headers(headers);
         headers.set("X-Snipdb-Warning", warning);
     }
+    const hasWaited = last?.done && (last.status === 200 || warning?.includes("has no embedder"));
     if (results.length > 0)
-        return { status: 200, headers, body: results, index };
+        return { status: hasWaited ? 200 : 202, headers, body: results, index };
     if (!first?.code)
         throw new Error("the node answered none of the lines");
     return { status: first.status, headers, body: first, index: 0 };

@@ -99,7 +99,7 @@ async function putFolder(scope, folder, options) {
     (0, folder_js_1.warnOfFolderClashes)(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
     (0, folder_js_1.warnOfFolderClashes)(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
     if (wait && stored.documents > 0)
-        await new waiting_js_1.VectorWait(scope, options).pollIfEmbedder(written);
+        await new waiting_js_1.VectorWait(scope, options).poll(written);
     if (errors.length > 0)
         throw new errors_js_1.PutManyError(errors, errors.length, stored.documents > 0);
     return stored;

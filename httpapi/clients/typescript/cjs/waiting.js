@@ -26,28 +26,25 @@ class VectorWait {
         this.#revision = body.revision ?? 0;
         return await this.#follow(written).catch((error) => this.#giveUp(error));
     }
+    restart() {
+        this.#began = performance.now();
+        return !this.#gaveUp;
+    }
     async poll(written) {
         if (this.#gaveUp)
             return false;
-        this.#began = performance.now();
-        return await this.#follow(written).catch((error) => this.#giveUp(error));
-    }
-    async pollIfEmbedder(written) {
+        const { name, settings, transport } = this.#scope;
         try {
-            if (await this.#scope.settings.embedder(this.#call))
-                return await this.poll(written);
+            if (await settings.embedder(this.#call))
+                return await this.#follow(written);
         }
         catch (error) {
             return this.#giveUp(error);
         }
-        this.warnOfNoEmbedder();
-        return false;
-    }
-    warnOfNoEmbedder() {
-        const { name, transport } = this.#scope;
         transport.warnOnce(`the collection "${name}" has no embedder, so its texts get no vectors and are found by their words ` +
             "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
             `snipctl collection update ${name} --embedder local`);
+        return false;
     }
     async #follow(written) {
         const { timeout, signal } = this.#call;

@@ -10,6 +10,8 @@ import { putInput } from "./writes.js";
  * @import { CallOptions, DocumentInput, Owner, PutOptions } from "./index.js"
  * @import { Scope } from "./scope.js"
  * @typedef {{ id: string, owner: Owner | undefined, line: string }} Line a document of an import
+ * @typedef {{ maxChars: number, wait: PutOptions["wait"], hasWaited: boolean }} Sending what a putMany has learned: a
+ *   proxy's limit, whether to ask the nodes to wait, and whether they have waited to the end for the latest lines
  */
 
 // Limits of one putMany request, in lines and characters. Browsers read no response until they have sent the whole
@@ -32,9 +34,9 @@ export async function putMany(scope, docs, options) {
   let waiting = [];
   const hadVectors = [];
   let size = 0;
-  const proxy = { maxChars: Infinity };
+  /** @type {Sending} */
+  const sending = { maxChars: Infinity, wait, hasWaited: true };
   await scope.settings.prepare().catch(failBeforeWrite);
-  const embedder = wait && (await scope.settings.embedder(call));
   const vectorWait = new VectorWait(scope, call);
   let changed = false;
   /** @param {unknown} error */
@@ -43,8 +45,10 @@ export async function putMany(scope, docs, options) {
   };
   const flush = async () => {
     const sent = waiting.map(({ id, owner }) => ({ owner, ids: [id] }));
+    sending.hasWaited = true;
+    if (!vectorWait.restart()) sending.wait = undefined;
     while (waiting.length > 0) {
-      const results = await importWithin(scope, proxy, waiting, call).catch(fail);
+      const results = await importWithin(scope, sending, waiting, call).catch(fail);
       for (const [i, result] of results.entries()) {
         const { code, detail, status } = result;
         if (code) errors.push(errorOf(result, detail, { status, id: waiting[i]?.id, outcome: "not_applied" }));
@@ -53,7 +57,7 @@ export async function putMany(scope, docs, options) {
       waiting = waiting.slice(results.length);
     }
     size = 0;
-    if (embedder) await vectorWait.poll(sent);
+    if (wait && !sending.hasWaited) await vectorWait.poll(sent);
   };
   for await (const doc of docs) {
     let input;
@@ -79,7 +83,6 @@ export async function putMany(scope, docs, options) {
       }
       continue;
     }
-    if (wait && !embedder && fields.snippets.some((text) => !("vector_base64" in text))) vectorWait.warnOfNoEmbedder();
     const line = JSON.stringify({ id, ...fields });
     if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
     waiting.push({ id, owner: fields.owner, line });
@@ -92,30 +95,34 @@ export async function putMany(scope, docs, options) {
 }
 
 /**
- * Imports as many of `docs` as fit into `proxy.maxChars`, and returns their results. If a proxy refuses the request as
+ * Imports as many of `docs` as fit into `sending.maxChars`, and returns their results. If a proxy refuses the request as
  * too large, it sets the limit to half the request's size and returns no results, so that the caller tries again. If
  * the refused request had only one document, the refusal is that document's result.
  *
  * @param {Scope} scope
- * @param {{ maxChars: number }} proxy
+ * @param {Sending} sending
  * @param {Line[]} docs
  * @param {CallOptions} options
  * @returns {Promise<any[]>}
  */
-async function importWithin(scope, proxy, docs, options) {
+async function importWithin(scope, sending, docs, options) {
   const some = [];
   let size = 0;
   for (const doc of docs) {
-    if (some.length > 0 && size + doc.line.length > proxy.maxChars) break;
+    if (some.length > 0 && size + doc.line.length > sending.maxChars) break;
     some.push(doc);
     size += doc.line.length;
   }
   try {
-    return await importLines(scope, some, options);
+    return await importLines(scope, sending, some, options);
   } catch (error) {
+    if (error instanceof SnipdbError && error.field === "wait" && sending.wait) {
+      sending.wait = undefined; // the last release's nodes don't take it
+      return [];
+    }
     if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
     if (some.length === 1) return [{ status: 413, code: "body_too_large", detail: error.detail }];
-    proxy.maxChars = size / 2;
+    sending.maxChars = size / 2;
     return [];
   }
 }
@@ -125,15 +132,19 @@ async function importWithin(scope, proxy, docs, options) {
  * send the remaining documents again.
  *
  * @param {Scope} scope
+ * @param {Sending} sending
  * @param {Line[]} docs
  * @param {CallOptions} options
  * @returns {Promise<any[]>}
  */
-async function importLines(scope, docs, options) {
+async function importLines(scope, sending, docs, options) {
   const lines = docs.map(({ line }) => line).join("\n");
   const type = "application/x-ndjson";
+  const query = new URLSearchParams(sending.wait ? { wait: sending.wait } : {});
+  const reply = await scope.create({ method: "POST", path: "/import", query, type, body: lines, ...options });
+  sending.hasWaited &&= reply.status === 200;
   /** @type {any[]} */
-  const results = (await scope.create({ method: "POST", path: "/import", type, body: lines, ...options })).body;
+  const results = reply.body;
   const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
   warnOfVectors(sum("reembedded"), sum("other_model"));
   return results;

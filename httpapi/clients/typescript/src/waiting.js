@@ -54,40 +54,32 @@ export class VectorWait {
     return await this.#follow(written).catch((error) => this.#giveUp(error));
   }
 
+  /** Begins the wait for another write of the call. Returns false if the call has given up waiting. */
+  restart() {
+    this.#began = performance.now();
+    return !this.#gaveUp;
+  }
+
   /**
-   * Waits for the vectors of writes that were sent without `wait`. The collection must have an embedder.
+   * Waits for the vectors of writes for which no node has waited to the end.
    *
    * @param {OwnerIDs[]} written
    */
   async poll(written) {
     // Once the call has given up, don't spend another timeout on each of its later writes.
     if (this.#gaveUp) return false;
-    this.#began = performance.now();
-    return await this.#follow(written).catch((error) => this.#giveUp(error));
-  }
-
-  /** @param {OwnerIDs[]} written */
-  async pollIfEmbedder(written) {
+    const { name, settings, transport } = this.#scope;
     try {
-      if (await this.#scope.settings.embedder(this.#call)) return await this.poll(written);
+      if (await settings.embedder(this.#call)) return await this.#follow(written);
     } catch (error) {
       return this.#giveUp(error);
     }
-    this.warnOfNoEmbedder();
-    return false;
-  }
-
-  /**
-   * Warns that the collection has no embedder. A node gives this warning for a write with `wait`, but not if the client
-   * leaves `wait` out and polls instead.
-   */
-  warnOfNoEmbedder() {
-    const { name, transport } = this.#scope;
     transport.warnOnce(
       `the collection "${name}" has no embedder, so its texts get no vectors and are found by their words ` +
         "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
         `snipctl collection update ${name} --embedder local`,
     );
+    return false;
   }
 
   /**

@@ -82,9 +82,11 @@ function slowEmbedder(stopsAt) {
     const done = Math.min(Math.floor((seconds() - began) / 10), stopsAt);
     const snippets = Array.from({ length: 10 }, (_, i) => ({ content: "text", embedded: i < done }));
     if (method === "GET") return json(200, { items: [{ ...result, snippets }] });
-    if (!searchParams.has("wait")) return json(200, pathname.endsWith("/import") ? [result] : result);
+    if (!searchParams.has("wait")) return json(200, result);
     await new Promise((resolve) => setTimeout(resolve, parseInt(searchParams.get("timeout"))));
-    return json(202, result);
+    if (!pathname.endsWith("/import")) return json(202, result);
+    const lines = `${JSON.stringify({ ...result, status: 201 })}\n{"done":true,"status":202}\n`;
+    return new Response(lines, { headers: { "Content-Type": "application/x-ndjson" } });
   };
 }
 

@@ -33,6 +33,8 @@ class Import(Request):
         self.refused: list[Error] = []
         self.large: list[tuple[str, bytes]] = []
         """The lines that need a put of their own."""
+        self.has_waited = True
+        """Whether the nodes have waited until the lines of the last `send` had their vectors, or could get none."""
 
     def full(self, line: bytes) -> bool:
         if self.large:  # it is put after the lines, so a later line with its id would be overwritten
@@ -56,8 +58,10 @@ class Import(Request):
         self.lines.append((id, line))
         self.size += len(line) + 1
 
-    def send(self, call: Callable[[Request], Steps[Reply]]) -> Steps[None]:
+    def send(self, call: Callable[[Request], Steps[Reply]], *, wait: bool) -> Steps[None]:
         """Send the lines, in smaller requests if a proxy refuses them as too large."""
+        self.has_waited = True
+        self.query = {"wait": "embedded"} if wait else {}
         while self.lines:
             sizes = accumulate(len(line) + 1 for _, line in self.lines)
             count = max(sum(size <= self.proxy_limit for size in sizes), 1)
@@ -65,6 +69,8 @@ class Import(Request):
             try:
                 yield from call(self)
             except Error as error:
+                if error.field == "wait" and self.query.pop("wait", None):  # the last release's nodes don't take it
+                    continue
                 if error.status != 413 or error.code:  # a 413 without an error code comes from a proxy
                     after_changes(error, changed=self.has_stored())
                     raise
@@ -78,7 +84,7 @@ class Import(Request):
 
     def received(self, reply: Reply) -> Reply:
         """Take the results, in the order of the lines. It is a success if there is at least one."""
-        if reply.status != 200:
+        if not 200 <= reply.status < 300:
             return reply
         done, revision, failed, reembedded, other_model = 0, 0, None, 0, 0
         for text in reply.body.split(b"\n")[:-1]:  # after the last line end, there is nothing or half a line
@@ -102,7 +108,10 @@ class Import(Request):
         if done:
             # The node sends the response headers before it reads any document. So an import's warning comes in the last
             # line of the response instead of in a header.
-            warning = (failed or {}).get("warning", "")
+            last = failed or {}
+            warning = last.get("warning", "")
+            self.has_waited &= (last.get("done", False) and last.get("status") == 200) or "has no embedder" in warning
+            revision = max(revision, last.get("index", 0))
             return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))

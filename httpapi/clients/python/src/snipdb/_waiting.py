@@ -59,15 +59,16 @@ class VectorWait:
         self._revision = json.loads(reply.body).get("revision", 0)
         return (yield from self._wait(written))
 
+    def restart(self) -> bool:
+        """Begin the wait for another write of the call. Return False if the call has given up waiting."""
+        self._began = monotonic()
+        return not self._gave_up
+
     def poll(self, written: Iterable[OwnerIds]) -> Steps[bool]:
-        """Wait for the vectors of writes that were sent without `wait`. The collection must have an embedder."""
+        """Wait for the vectors of writes for which no node has waited to the end."""
         # Once the call has given up, don't spend another timeout on each of its later writes.
         if self._gave_up:
             return False
-        self._began = monotonic()
-        return (yield from self._wait(written))
-
-    def poll_if_embedder(self, written: Iterable[OwnerIds]) -> Steps[bool]:
         try:
             embedder = yield from self._scope._settings.embedder()
         except Error as error:
@@ -75,7 +76,7 @@ class VectorWait:
         if not embedder:
             self._scope._settings.warn_of_no_embedder()
             return False
-        return (yield from self.poll(written))
+        return (yield from self._wait(written))
 
     def _wait(self, written: Iterable[OwnerIds]) -> Steps[bool]:
         by_owner: dict[Owner | None, list[str]] = {}

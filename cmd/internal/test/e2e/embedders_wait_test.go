@@ -1,0 +1,49 @@
+package e2e
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestAnImportWaitsForItsVectors(t *testing.T) {
+	t.Parallel()
+	m := newModelServer(t)
+	base, stop := runningWith(t, m.config("words")+"\ndefault-embedder: words\n", t.TempDir(), io.Discard)
+	defer stop()
+	lastLine := func(collection, timeout string, lines int) wire.ImportResult {
+		var body strings.Builder
+		for i := range lines {
+			fmt.Fprintf(&body, `{"id":"d%d","content":"text %d of %d"}`+"\n", i, i, lines)
+		}
+		_, results := nodetest.Send(t, "POST", base+"/v1/collections/"+collection+"/import?wait=embedded", body.String(),
+			"Content-Type", wire.TypeNDJSON, wire.HeaderTimeout, timeout)
+		results = bytes.TrimSpace(results)
+		return decode[wire.ImportResult](t, results[bytes.LastIndexByte(results, '\n')+1:])
+	}
+	for _, lines := range []int{2, 2500} { // a long import also waits in between
+		last := lastLine("notes", "60s", lines)
+		c := decode[wire.Collection](t, nodetest.Request(t, "GET", base+"/v1/collections/notes", ""))
+		if last.Status != http.StatusOK || last.Index <= last.Revision || c.Embedded != uint64(lines) {
+			t.Errorf("%d of %d texts have a vector after %+v", c.Embedded, lines, last)
+		}
+	}
+	nodetest.Request(t, "PUT", base+"/v1/collections/words", `{"embedder":""}`)
+	if last := lastLine("words", "60s", 2); last.Status != http.StatusAccepted ||
+		!strings.Contains(last.Warning, "has no embedder") {
+		t.Errorf("without an embedder: %+v", last)
+	}
+	m.set(func(_ int, _ []string, w http.ResponseWriter) bool {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
+	if last := lastLine("notes", "3s", 1); last.Status != http.StatusAccepted || last.Applied != 1 || last.Index != 0 {
+		t.Errorf("while the model fails: %+v", last)
+	}
+}
