@@ -83,3 +83,11 @@ func TestRememberDoesNotReturnLargeMetadata(t *testing.T) {
 	a.stores(toolInput{"id": "ship", "text": "The log of the ship.", "metadata": metadata})
 	a.stores(toolInput{"replaces": []string{"ship"}, "text": "The ship is blue."}, `"inherited":{"tool":"grep"}`, note)
 }
+
+func TestAHitOfAFileHasItsLineAndNoBookkeeping(t *testing.T) {
+	m := newMemoryTest(t)
+	origin := toolInput{"folder": "/home/ana/shop", "file": "src/orders.py", "lines": "1,42", "hash": "0a1b"}
+	doc := toolInput{"content": []string{"def ship():", "def refund():"}, "metadata": toolInput{"_import": origin}}
+	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/orders"), doc, nil)
+	m.agent(readOnly).must("search", toolInput{"query": "refund"}, `"file":"src/orders.py","line":42`, "!ana", "!0a1b")
+}
