@@ -34,6 +34,8 @@ type jamWatcher struct {
 	// backgroundErrors is RocksDB's count as of the last look. It includes each attempt that has found no room.
 	backgroundErrors uint64
 	lifted           [familyCount]bool
+	// liftedVersion numbers the super version (a family's files and options) that the last change installs.
+	liftedVersion [familyCount]uint64
 }
 
 func (db *DB) startJamWatcher() *jamWatcher {
@@ -67,21 +69,24 @@ func (w *jamWatcher) look() {
 		return
 	}
 	jammed := false
-	// A change of options takes effect at once, but returns only when no family stops the writes. So the families are
-	// changed side by side, and a stall is restored only when it is far away.
-	var changes sync.WaitGroup
+	stalls := db.property("is-write-stopped") > 0 || db.property("actual-delayed-write-rate") > 0
 	for cf := range familyCount {
 		behind := db.isBehind(cf)
 		jammed = jammed || behind && lacksRoom
-		if lift := behind && (lacksRoom || w.lifted[cf]); lift != w.lifted[cf] {
+		lift := behind && (lacksRoom || w.lifted[cf]) // a stall is restored only when it is far away
+		// A flush or a compaction that began before the change brings the old options back when it ends.
+		version := db.familyProperty(cf, "current-super-version-number")
+		mayBeUndone := lift && stalls && version > w.liftedVersion[cf]
+		if lift != w.lifted[cf] || mayBeUndone {
 			w.lifted[cf] = lift
-			changes.Go(func() { db.liftStalls(cf, lift) })
+			w.liftedVersion[cf] = version + 1
+			// A change takes effect at once, but returns only when no family stops the writes, so nothing waits for it.
+			w.running.Go(func() { db.liftStalls(cf, lift) })
 		}
 	}
 	if was := db.jammed.Swap(jammed); jammed && !was {
 		db.log.Warn("the data disk has no room for compactions: free space, or delete data", "component", "storage")
 	}
-	changes.Wait()
 }
 
 // isBehind reports whether a column family's compactions are so far behind that writes are refused.

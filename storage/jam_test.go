@@ -64,6 +64,26 @@ func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
 	})
 }
 
+// A flush that began before the stalls were lifted restores them when it ends. The test does that in its place.
+//
+//test:long
+func TestStallsThatComeBackInAJamAreLiftedAgain(t *testing.T) {
+	t.Parallel() // it mostly waits for the watcher
+	db := openDB(t, t.TempDir(), jammable())
+	db.shared.SetRoom(0)
+	for i := range 6 {
+		putSystem(t, db, "k", fmt.Sprint(i))
+		must(t, db.Flush())
+	}
+	isStopped := func() bool { return db.property("is-write-stopped") > 0 }
+	if isStopped() || db.compactionPressure() < 1 {
+		t.Fatalf("writes are stopped: %v, at the pressure %v", isStopped(), db.compactionPressure())
+	}
+	db.liftStalls(cfMeta, false)
+	eventually(t, "writes pass again", func() bool { return !isStopped() })
+	putSystem(t, db, "k", "after the second lifting")
+}
+
 //test:long
 func TestOnlyAJamThatStopsAllWritesGoesBelowTheMark(t *testing.T) {
 	t.Parallel() // it mostly waits for the watcher
