@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // This file keeps write amplification from filling a follower's disk. The gate takes entries by their size, but a short
@@ -30,14 +31,6 @@ const (
 	// leastPace is the share of the full rate at which a node goes on without room for compactions. It may yet reach an
 	// entry that frees space without one, such as the deletion of a collection.
 	leastPace = 1.0 / 8
-	// burstMarks is the size of the bucket, so that clients don't notice a short burst.
-	burstMarks = 0.1
-	// fullBurstMarks takes its place while the node takes no entries. Each restart allows that much again.
-	fullBurstMarks = 1.0 / 256
-	// maxDebtMarks bounds the wait for the next entry, however much the last one has stored.
-	maxDebtMarks = 0.2
-	// markPerUnapplied is the mark divided by how much log may wait behind a delay.
-	markPerUnapplied = 64
 	// chargeBytes is how many amplified bytes may be stored between two looks at the disk.
 	chargeBytes = 1 << 20
 	// meanEntries is the time constant, in entries, of the moving average of their amplified bytes.
@@ -79,7 +72,7 @@ func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 	}
 	// The unapplied log can't be truncated, and catching up on it outruns the compactions too. So once much of it has
 	// piled up, a further delay would cost more space than it saves.
-	if unappliedBytes > disk.Mark/markPerUnapplied {
+	if unappliedBytes > diskspace.MaxUnapplied.Of(disk.Mark) {
 		t.bucket.forgiveDebt()
 	}
 	used := t.bucket.add(disk, 0)
@@ -87,7 +80,7 @@ func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 		used = 0
 	}
 	switch {
-	case used > burstMarks, used > fullBurstMarks && disk.Full:
+	case used > diskspace.Burst, used > diskspace.FullBurst && disk.Full:
 		if time.Since(t.logged) >= throttleLogInterval {
 			t.logged = time.Now()
 			t.log.Warn("the data disk is low: this node falls behind on writes that store far more than their size")
@@ -135,21 +128,22 @@ func (t *applyThrottle) charge(amplified uint64) {
 
 // markBucket is a token bucket that counts in marks, and whose rate follows the free space.
 type markBucket struct {
-	mu       sync.Mutex // guards the fields below
-	used     float64    // above burstMarks, the bucket is in debt
+	mu       sync.Mutex      // guards the fields below
+	used     diskspace.Marks // above diskspace.Burst, the bucket is in debt
 	refilled time.Time
 	pace     float64 // that of the disk at the last refill
 }
 
 // add refills the bucket for the time that has passed, takes tokens for the bytes, and returns how many are missing.
-func (b *markBucket) add(disk admission.Disk, bytes uint64) (usedMarks float64) {
+func (b *markBucket) add(disk admission.Disk, bytes uint64) (used diskspace.Marks) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	refill := b.pace * now.Sub(b.refilled).Seconds() / markDuration.Seconds()
+	refill := diskspace.Marks(b.pace * now.Sub(b.refilled).Seconds() / markDuration.Seconds())
 	b.refilled = now
 	b.pace = pace(disk)
-	b.used = min(max(b.used-refill, 0)+float64(bytes)/float64(disk.Mark), burstMarks+maxDebtMarks)
+	taken := diskspace.Marks(bytes) / diskspace.Marks(disk.Mark)
+	b.used = min(max(b.used-refill, 0)+taken, diskspace.Burst+diskspace.MaxDebt)
 	return b.used
 }
 
@@ -157,17 +151,17 @@ func (b *markBucket) add(disk admission.Disk, bytes uint64) (usedMarks float64) 
 func (b *markBucket) forgiveDebt() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.used = min(b.used, burstMarks)
+	b.used = min(b.used, diskspace.Burst)
 }
 
 // pace returns the share of the full rate that a disk allows. It is proportional control: the less room compactions
 // have, the longer they need to free what has been stored, and at a fixed rate the node would outrun them.
 func pace(disk admission.Disk) float64 {
-	if disk.Full { // the last quarter of the mark lets the node flush, stop and start again
+	if disk.Full {
 		return 0
 	}
-	room := admission.CompactionRoom(disk.Left, disk.Mark)
-	roomAtMark := admission.CompactionRoom(disk.Mark, disk.Mark)
+	room := diskspace.CompactionRoom(disk.Left, disk.Mark)
+	roomAtMark := diskspace.CompactionRoom(disk.Mark, disk.Mark)
 	return min(max(float64(room)/float64(roomAtMark), leastPace), 1)
 }
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // This file connects package loghold to the group.
@@ -69,5 +69,5 @@ func (g *Group) spareLogBytes() int64 {
 	if err != nil {
 		return unknown
 	}
-	return int64(free) - int64(admission.Options{}.Mark(total))
+	return int64(free) - int64(diskspace.DefaultMark(total, 0))
 }

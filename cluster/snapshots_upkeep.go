@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 const (
@@ -119,14 +120,11 @@ func (g *Group) truncateIfDiskLow() error {
 	if disk.DiskFree == nil || g.parts.LogDiskFree != nil {
 		return nil
 	}
-	left, total, err := disk.DiskFree() // the gate may have no reading yet
+	read, err := diskspace.Read(disk.DiskFree, g.parts.Unflushed) // the gate may have no reading yet
 	if err != nil {
 		return err
 	}
-	if g.parts.Unflushed != nil {
-		left -= min(left, g.parts.Unflushed())
-	}
-	if left >= disk.Mark(total) || left < snapshotRoom { // without room, the flush would block the start
+	if read.Left >= disk.Mark(read.Total) || read.Left < snapshotRoom { // without room, the flush would block the start
 		return nil
 	}
 	s, _, err := readDiskState(g.parts, g.entries, 0)

@@ -3,35 +3,17 @@ package admission
 import (
 	"math"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
-// What the free space allows. "Left" is the free space less what is in memory and must
-// still be written to files. "Mark" is the low-water mark (Options.DiskLowBytes).
-//
-//	low: left below the mark                 a leader refuses all writes except deletions
-//	scarce: left below three quarters of it  so does any leader, if that holds for a majority
-//	full: left below a quarter of it         the node takes no entries at all
-//
-// A disk stops being low or full only when clearly more is left, so that it doesn't flap.
-// Between two checks of the disk, new writes count as if they were on the disk already: a
-// fast writer could otherwise use up what the mark reserves.
+// This file decides what the free space allows, by the thresholds of package diskspace. Between two checks of the disk,
+// new writes count as if they were on the disk already: a fast writer could otherwise use up what the mark reserves.
+
 const (
-	// The default mark is a twentieth of the disk, between these.
-	defaultMarkMin = 64 << 20
-	defaultMarkMax = 2 << 30
-	// The disk is no longer low when lowEnds times the mark is left.
-	lowEnds = 1.2
-	// Space is scarce below scarceShare of the mark. Compactions leave half of the mark free, so
-	// a node still has a quarter of the mark in which to compact deleted data away.
-	scarceShare = 0.75
 	// While the disk is low, its space stays scarce for scarceHold, or writes would take each MiB
 	// that a compaction frees. The hold ends, because the compaction itself may have been the cause.
 	scarceHold = 5 * time.Minute
-	// The disk is full below mark/fullShare, and no longer from twice that. Compactions
-	// leave twice that free.
-	fullShare = 4
-	// With less than nearMarks times the mark left, an idle node checks its disk as often as a busy one.
-	nearMarks = 4
 	// A write takes writeFactor times its bytes until it is compacted: in the Raft log, in
 	// RocksDB's log and in a data file.
 	writeFactor = 3
@@ -58,8 +40,7 @@ func (o Options) Mark(total uint64) uint64 {
 	if o.DiskLowBytes > 0 {
 		return o.DiskLowBytes
 	}
-	mark := min(max(total/20, defaultMarkMin), defaultMarkMax)
-	return max(mark, min(o.DiskLowFloor, total/4))
+	return diskspace.DefaultMark(total, o.DiskLowFloor)
 }
 
 // pollDisk reads the state of the disk, unless the last reading is less than maxAge old.
@@ -70,50 +51,41 @@ func (g *Gate) pollDisk(maxAge time.Duration) {
 		return
 	}
 	g.diskPolledAt = time.Now()
-	// Read the unflushed bytes before the free space. A flush in between is then counted twice, which is safe. In the
-	// other order it would not be counted at all.
-	var unflushed uint64
-	if g.group.Unflushed != nil {
-		unflushed = g.group.Unflushed()
-	}
-	free, total, err := g.o.DiskFree()
+	read, err := diskspace.Read(g.o.DiskFree, g.group.Unflushed)
 	if err != nil {
 		return // keep the last reading
 	}
-	mark := g.o.Mark(total)
-	left := free - min(free, unflushed)
+	mark := g.o.Mark(read.Total)
+	left := read.Left
 	g.mu.Lock()
 	d := &g.disk
 	wasLow := d.Low
-	d.free, d.Left, d.Mark = free, left, mark
+	d.free, d.Left, d.Mark = read.Free, left, mark
 	d.taken, d.appended = 0, 0
 	switch {
 	case left < mark:
 		d.Low = true
-	case float64(left) >= lowEnds*float64(mark):
+	case left >= diskspace.Healthy.Of(mark):
 		d.Low = false
 		d.scarceUntil = time.Time{}
 	}
-	if float64(left) < scarceShare*float64(mark) {
+	if left < diskspace.Scarce.Of(mark) {
 		d.scarceUntil = time.Now().Add(scarceHold)
 	}
 	d.Scarce = d.Low && time.Now().Before(d.scarceUntil)
 	switch {
-	case left < mark/fullShare:
+	case left < diskspace.Full.Of(mark):
 		d.Full = true
-	case left >= 2*mark/fullShare:
+	case left >= diskspace.Reserve.Of(mark):
 		d.Full = false
 	}
 	now := *d
 	g.mu.Unlock()
 	g.logDisk(now, wasLow)
 	if g.o.DiskRoom != nil {
-		g.o.DiskRoom(CompactionRoom(left, mark))
+		g.o.DiskRoom(diskspace.CompactionRoom(left, mark))
 	}
 }
-
-// CompactionRoom returns how many of the bytes that are left on a disk with that mark compactions may use.
-func CompactionRoom(left, mark uint64) uint64 { return left - min(left, 2*mark/fullShare) }
 
 // logDisk logs when the disk becomes low and when it has space again.
 func (g *Gate) logDisk(d Disk, wasLow bool) {
@@ -148,7 +120,7 @@ func (g *Gate) Spare() int64 {
 	if g.disk.Mark == 0 {
 		return math.MaxInt64 / 2 // leaves room, so that callers can add to it without overflow
 	}
-	return g.aboveMark() - int64((lowEnds-1)*float64(g.disk.Mark))
+	return g.aboveMark() - int64(diskspace.Healthy.Of(g.disk.Mark)-g.disk.Mark)
 }
 
 // TakeEntries says whether entries from a leader may be appended, and counts them. With the
@@ -162,7 +134,7 @@ func (g *Gate) TakeEntries(bytes int64) bool {
 	if d.Mark == 0 {
 		return true
 	}
-	need := d.Mark/fullShare + writeFactor*uint64(d.appended+bytes)
+	need := diskspace.Full.Of(d.Mark) + writeFactor*uint64(d.appended+bytes)
 	if d.appended == 0 {
 		need = min(need, d.Mark)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 const (
@@ -71,7 +72,7 @@ func (g *Gate) Run(ctx context.Context) {
 func (g *Gate) isStrained() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.disk.Left < nearMarks*g.disk.Mark || g.memoryLow || g.pressure > pressureKnee
+	return g.disk.Left < diskspace.Near.Of(g.disk.Mark) || g.memoryLow || g.pressure > pressureKnee
 }
 
 // noteWrite must be called before a write is checked. The first write on an idle node brings the readings of disk and

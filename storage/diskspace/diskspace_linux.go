@@ -1,4 +1,3 @@
-// Package diskspace measures a disk. All parts of a node and snipctl doctor use it, so they agree on the free space.
 package diskspace
 
 import (

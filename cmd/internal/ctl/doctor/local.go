@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // Limits of the fsync measurement: enough for a 99th percentile, and short.
@@ -92,9 +94,9 @@ func space(dir string) Check {
 	if err != nil {
 		return newCheck("disk space", dir, Skip, err.Error(), "")
 	}
-	mark := max(total/20, 64<<20) // a node's default low-water mark on a small disk
-	return newCheck("disk space", dir, judge(free < min(diskFail, mark), free < min(diskWarn, diskSpare*mark)),
-		fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
+	mark := diskspace.DefaultMark(total, 0)
+	verdict := judge(free < min(diskFail, mark), free < min(diskWarn, diskspace.Spare.Of(mark)))
+	return newCheck("disk space", dir, verdict, fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
 		"Free space, or move the data directory.")
 }
 

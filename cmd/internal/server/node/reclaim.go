@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 const (
@@ -17,8 +18,6 @@ const (
 	maxReclaimBackoff = time.Hour
 	// leastGain is the fewest bytes that an attempt must gain, or it counts as vain. Every flush moves a few.
 	leastGain = 1 << 20
-	// The backoff ends when the waste or the free space has grown by one part in noticeableShare of the disk's mark.
-	noticeableShare = 16
 	// refusalMemory is how long reclaiming stays urgent after a write was refused for lack of space.
 	refusalMemory = time.Minute
 )
@@ -76,7 +75,7 @@ func (s *server) prospects() prospects {
 
 // betterThan reports whether an attempt may succeed although one with the earlier prospects was in vain.
 func (p prospects) betterThan(earlier prospects) bool {
-	noticeable := max(p.Mark/noticeableShare, leastGain)
+	noticeable := max(int64(diskspace.Noticeable.Of(uint64(p.Mark))), leastGain)
 	morePressing := p.Wanted || p.Due && !earlier.Due || p.Stopped && !earlier.Stopped ||
 		p.needsSpace && !earlier.needsSpace
 	return morePressing || p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)

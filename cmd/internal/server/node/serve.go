@@ -34,7 +34,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/snipdb/snipdb/cluster"
-	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cluster/certs"
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/raftlog"
@@ -47,6 +46,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/httpapi"
 	"github.com/snipdb/snipdb/storage"
+	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -358,7 +358,7 @@ func (s *server) openStorage() (err error) {
 // limitCompactions gives compactions the room that the data disk has now. Later the gate does that.
 func (s *server) limitCompactions(mark int64) {
 	if free, _, err := s.dir.Free(); err == nil {
-		s.shared.SetRoom(admission.CompactionRoom(free, uint64(mark)))
+		s.shared.SetRoom(diskspace.CompactionRoom(free, uint64(mark)))
 	}
 }
 

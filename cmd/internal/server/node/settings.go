@@ -13,12 +13,12 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/spf13/pflag"
 
-	"github.com/snipdb/snipdb/cluster/admission"
 	"github.com/snipdb/snipdb/cmd/internal/cgroup"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/datadir"
 	"github.com/snipdb/snipdb/cmd/internal/server/memory"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
+	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -118,7 +118,7 @@ func (c *Config) fromMachine() (map[string]settings.Bytes, error) {
 		"memory":         settings.Bytes(rocksDB),
 		"memory-limit":   settings.Bytes(memory.OfMachine()),
 		"vector-memory":  settings.Bytes(options.VectorBytes),
-		"disk-low-bytes": settings.Bytes(admission.Options{DiskLowFloor: uint64(floor)}.Mark(disk)),
+		"disk-low-bytes": settings.Bytes(diskspace.DefaultMark(disk, uint64(floor))),
 	}, nil
 }
 
