@@ -3,6 +3,8 @@ package storage
 import (
 	"context"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // This file slows commits down before they cause a jam. A short append stores its document's whole metadata, so a
@@ -14,9 +16,6 @@ const (
 	// node whose compactions free nothing still takes snapshots and stops.
 	paceBytes = 4 * mib
 	pacePause = 250 * time.Millisecond
-	// With paceMarks times the mark free, commits never pause. RocksDB's estimate of its pending work may be far more
-	// than the room that a single compaction needs.
-	paceMarks = 4
 	// paceLogInterval is the shortest time between two log lines about pauses.
 	paceLogInterval = time.Hour
 )
@@ -37,7 +36,7 @@ func (db *DB) yieldToCompactions(b *Batch) {
 	}
 	p.bytes = 0
 	db.awaitRest(context.Background(), pacePause, func() bool {
-		outrun := areOutrun(db.pendingCompactionBytes(), db.leftBytes(), db.opts.DiskLowBytes)
+		outrun := areOutrun(db.pendingCompactionBytes(), uint64(db.leftBytes()), uint64(db.opts.DiskLowBytes))
 		if outrun && time.Since(p.logged) >= paceLogInterval {
 			p.logged = time.Now()
 			db.log.Warn("writes are slowed down, because compactions have little room: free space on the data disk",
@@ -47,14 +46,15 @@ func (db *DB) yieldToCompactions(b *Batch) {
 	})
 }
 
-// areOutrun reports whether the pending compactions need more than half of their room, which ends at half the mark.
-func areOutrun(pending, left, mark int64) bool {
-	return mark > 0 && left < paceMarks*mark && 2*pending > max(left-mark/2, 0)
+// areOutrun reports whether the pending compactions need more than half of their room. On a roomy disk they never do,
+// because RocksDB's estimate of its pending work may be far more than the room that a single compaction needs.
+func areOutrun(pending, left, mark uint64) bool {
+	return left < diskspace.Near.Of(mark) && 2*pending > diskspace.CompactionRoom(left, mark)
 }
 
-func (db *DB) pendingCompactionBytes() (sum int64) {
+func (db *DB) pendingCompactionBytes() (sum uint64) {
 	for cf := range familyCount {
-		sum += int64(db.familyProperty(cf, "estimate-pending-compaction-bytes"))
+		sum += db.familyProperty(cf, "estimate-pending-compaction-bytes")
 	}
 	return sum
 }

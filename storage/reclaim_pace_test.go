@@ -5,7 +5,7 @@ import "testing"
 func TestWhenCompactionsAreOutrun(t *testing.T) {
 	for _, tt := range []struct {
 		name                string
-		pending, left, mark int64
+		pending, left, mark uint64
 		want                bool
 	}{
 		{"half of the room", 100, 250, 100, false},
@@ -13,7 +13,7 @@ func TestWhenCompactionsAreOutrun(t *testing.T) {
 		{"no room", 1, 10, 100, true},
 		{"no room, and nothing to do", 0, 10, 100, false},
 		{"a roomy disk", 1000, 400, 100, false},
-		{"no mark", 1000, -1, 0, false},
+		{"no mark", 1000, 0, 0, false},
 	} {
 		if got := areOutrun(tt.pending, tt.left, tt.mark); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)

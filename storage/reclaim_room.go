@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"strings"
+
+	"github.com/snipdb/snipdb/storage/diskspace"
 )
 
 // This file decides how much of the disk an optional rewrite may take, such as a manual compaction or a merge of the
@@ -15,19 +17,35 @@ import (
 // errNoRoom means that a compaction was skipped or cancelled, because it would take the free space below its floor.
 var errNoRoom = errors.New("the compaction would leave too little disk space for writes")
 
-// leftBytes returns the free disk space, minus the bytes that the memtables have yet to flush. The node uses the same
-// figure to decide whether to refuse writes.
-func (db *DB) leftBytes() int64 {
-	unflushed := db.Unflushed()  // first, so that a flush in between is counted twice rather than not at all
-	free, _ := freeBytes(db.dir) // 0 if it isn't known
-	return free - int64(unflushed)
+// measure reads the disk as the node does to decide whether to refuse writes.
+func (db *DB) measure() (diskspace.Reading, error) {
+	return diskspace.Read(func() (free, total uint64, err error) { return diskspace.Measure(db.dir) }, db.Unflushed)
 }
 
-// usualFloor is 20 % above the mark. With less free space than this floor, a leader hands over to another node.
-func (db *DB) usualFloor() int64 { return db.opts.DiskLowBytes + db.opts.DiskLowBytes/5 }
+// leftBytes returns the free disk space, minus the bytes that the memtables have yet to flush; 0 if it isn't known.
+func (db *DB) leftBytes() int64 {
+	disk, _ := db.measure()
+	return int64(disk.Left)
+}
 
-// emergencyFloor is for a node that refuses writes already. It leaves half of the mark for the Raft log.
-func (db *DB) emergencyFloor() int64 { return db.opts.DiskLowBytes / 2 }
+// spareBytes returns the free space that writes don't need.
+func (db *DB) spareBytes() (int64, error) {
+	disk, err := db.measure()
+	return int64(disk.Left) - db.opts.bytesOf(diskspace.Spare), err
+}
+
+func (db *DB) isNearlyLow() bool {
+	spare, err := db.spareBytes()
+	return err == nil && spare < 0
+}
+
+func (o Options) bytesOf(m diskspace.Marks) int64 { return int64(m.Of(uint64(o.DiskLowBytes))) }
+
+// usualFloor is where a leader hands over to another node.
+func (db *DB) usualFloor() int64 { return db.opts.bytesOf(diskspace.Healthy) }
+
+// emergencyFloor is for a node that refuses writes already.
+func (db *DB) emergencyFloor() int64 { return db.opts.bytesOf(diskspace.Reserve) }
 
 // reclaimFloor returns the floor for a rewrite that frees disk space. That is normally usualFloor. But a node needs
 // such a rewrite most when it is close to the mark, so the rewrite may always use half of the space above the mark.
@@ -69,6 +87,18 @@ func (db *DB) hasRoomForSegment(bytes uint64, freesSpace bool) bool {
 	return copies*int64(bytes) <= db.roomAbove(floor)
 }
 
+// compactIfItFits compacts a range of keys if that stays above usualFloor, and reports whether it has tried.
+func (db *DB) compactIfItFits(cf int, r keyRange) (fits bool, err error) {
+	if db.rangeInput(cf, r) > db.roomAbove(db.usualFloor()) {
+		return false, nil
+	}
+	err = db.n.compactRange(cf, r)
+	if db.isNearlyLow() {
+		db.filesReplaced.Store(true)
+	}
+	return true, err
+}
+
 // compactAbove runs manual compactions, and cancels them when the free space falls to floor or ctx ends.
 func (db *DB) compactAbove(ctx context.Context, floor int64, compact func() error) error {
 	var reason error
@@ -82,7 +112,7 @@ func (db *DB) compactAbove(ctx context.Context, floor int64, compact func() erro
 	if !goOn() {
 		return reason
 	}
-	stop := db.watchCompaction(goOn)
+	stop := db.watchCompaction(ctx, goOn)
 	err := compact()
 	stop()
 	if err != nil && reason != nil { // RocksDB only says that the compaction was paused

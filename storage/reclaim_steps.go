@@ -20,7 +20,7 @@ const (
 	stepsPerRound = 4
 	// usualStepFiles is RocksDB's default for the input of a step, in files of target_file_size_base.
 	usualStepFiles = 25
-	// cleanupTimeout bounds the wait for RocksDB to delete the output of a cancelled step.
+	// cleanupTimeout bounds the wait for running compactions, before the output of a cancelled step is deleted.
 	cleanupTimeout = time.Second
 	// handoverTimeout bounds the wait for RocksDB's own compactions to end, before Reclaim compacts alone.
 	handoverTimeout = time.Minute
@@ -60,7 +60,6 @@ func (db *DB) compactInSteps(ctx context.Context, families []int, floor int64) e
 				bytes:         max(db.largestStep(cf)-room, mib) * 4 / 3, // roomAbove keeps a quarter of new space back
 				afterProgress: db.backlog(cf)+leastProgress <= backlog,
 			}
-			db.awaitRest(ctx, cleanupTimeout, func() bool { return db.leftBytes() > floor })
 		}
 		if first == nil {
 			first = err
@@ -107,7 +106,7 @@ func (db *DB) compactAlone(ctx context.Context, compact func() error, relieved f
 	}
 	db.shared.suspendRoom(true)
 	ended := false
-	stop := db.watchCompaction(func() bool {
+	stop := db.watchCompaction(ctx, func() bool {
 		ended = relieved()
 		return !ended
 	})
@@ -157,15 +156,42 @@ func (db *DB) backlog(cf int) uint64 {
 	return sum
 }
 
-// largestStep returns the input of the largest step that a family's compaction can't divide. No step writes more.
-func (db *DB) largestStep(cf int) (largest int64) {
+// filledLevels returns the table files of a column family by level, without the empty levels.
+func (db *DB) filledLevels(cf int) [][]grocksdb.LiveFileMetadata {
 	levels := make([][]grocksdb.LiveFileMetadata, Levels)
 	for _, f := range db.n.db.GetLiveFilesMetaData() {
 		if familyOf(&f) == cf {
 			levels[f.Level] = append(levels[f.Level], f)
 		}
 	}
-	levels = slices.DeleteFunc(levels, func(files []grocksdb.LiveFileMetadata) bool { return len(files) == 0 })
+	return slices.DeleteFunc(levels, func(files []grocksdb.LiveFileMetadata) bool { return len(files) == 0 })
+}
+
+// rangeInput estimates the input of all steps that compact a range of keys, including both ends. They write no more.
+func (db *DB) rangeInput(cf int, r keyRange) int64 {
+	isOutside := func(f grocksdb.LiveFileMetadata) bool {
+		return bytes.Compare(f.LargestKey, r.lo) < 0 || len(r.hi) > 0 && bytes.Compare(f.SmallestKey, r.hi) > 0
+	}
+	sum := int64(db.familyProperty(cf, "cur-size-all-mem-tables"))
+	levels := db.filledLevels(cf)
+	for i, files := range levels {
+		if files[0].Level > 0 { // the files of level 0 overlap, so they go together
+			files = slices.DeleteFunc(files, isOutside)
+		}
+		var next []grocksdb.LiveFileMetadata
+		if i+1 < len(levels) {
+			next = levels[i+1]
+		}
+		if len(files) > 0 {
+			sum += stepBytes(files, next)
+		}
+	}
+	return sum
+}
+
+// largestStep returns the input of the largest step that a family's compaction can't divide. No step writes more.
+func (db *DB) largestStep(cf int) (largest int64) {
+	levels := db.filledLevels(cf)
 	for i, files := range levels {
 		var next []grocksdb.LiveFileMetadata
 		if i+1 < len(levels) {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -281,5 +282,48 @@ func TestAPurgeWithoutRoomGetsAnOrdinaryCompaction(t *testing.T) {
 	}
 	if left := w.db.fileBytes(cfDocs); left > full-15*mib {
 		t.Errorf("%d of %d bytes are left", left, full)
+	}
+}
+
+// RocksDB leaves the output of a cancelled step on the disk, where it would take the room of all later families.
+//
+//test:long
+func TestACancelledCompactionGivesItsRoomBack(t *testing.T) {
+	w := newWasteful(t, smallDisk(t, 256*mib))
+	must(t, w.db.setOption(cfDocs, "max_compaction_bytes", "1073741824"))
+	w.add("e", 3072, 16*kib) // so that the only step lasts long enough to be cancelled
+	before := w.db.leftBytes()
+	err := w.db.compactAbove(t.Context(), before-2*mib, func() (err error) {
+		for err == nil { // on a busy machine, the step may end before the disk is checked
+			err = w.db.compactFamily(cfDocs, 1)
+		}
+		return err
+	})
+	if !errors.Is(err, errNoRoom) {
+		t.Fatalf("the compaction wasn't cancelled: %v", err)
+	}
+	if lost := before - w.db.leftBytes(); lost > mib {
+		t.Errorf("the cancelled compaction keeps %d bytes", lost)
+	}
+}
+
+// A round of tombstones that reaches its floor cancels all manual compactions, so no other may run beside it.
+func TestManualCompactionsTakeTurns(t *testing.T) {
+	w := newWasteful(t, t.TempDir())
+	w.deleteIf(func(i int) bool { return i%2 == 0 })
+	for name, compact := range map[string]func(context.Context) error{
+		"Reclaim": func(ctx context.Context) error {
+			_, err := w.Reclaim(ctx, 0)
+			return err
+		},
+		"a purge": func(ctx context.Context) error { return (&purge{DB: w.db, ctx: ctx}).compactWithRoom(cfDocs, 1) },
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		full := w.db.fileBytes(cfDocs)
+		err := w.db.inTurn(t.Context(), func() error { return compact(ctx) })
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) || w.db.fileBytes(cfDocs) < full {
+			t.Errorf("%s hasn't waited for its turn: %v", name, err)
+		}
 	}
 }

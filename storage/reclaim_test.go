@@ -6,6 +6,7 @@ import (
 	"maps"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -67,9 +68,9 @@ func (w *filled) files() uint64 {
 func (w *filled) leaveRoom(bytes int64) {
 	db, release := w.DB()
 	defer release()
-	free, err := freeBytes(db.dir)
+	free, _, err := diskspace.Measure(db.dir)
 	must(w.t, err)
-	db.opts.DiskLowBytes = 2 * (free - bytes)
+	db.opts.DiskLowBytes = 2 * (int64(free) - bytes)
 }
 
 func (w *filled) reclaims(snapshot uint64, want bool, percent uint64) {
@@ -108,9 +109,9 @@ func TestFewDeletionsAreWorthACompactionOnlyOnALowDisk(t *testing.T) {
 	w := newFilled(t)
 	w.deleteEvery(8)
 	w.reclaims(0, false, 105)
-	free, err := freeBytes(t.TempDir())
+	free, _, err := diskspace.Measure(t.TempDir())
 	must(t, err)
-	w.leaveRoom(free / 4)
+	w.leaveRoom(int64(free) / 4)
 	w.reclaims(0, true, 90)
 }
 

@@ -170,7 +170,11 @@ func (db *DB) startCompactingTombstones() (stop func()) {
 		var notBefore time.Time
 		for db.n.suspects.await(ctx, notBefore) {
 			begun := time.Now()
-			if err := db.compactTombstones(ctx); err != nil && ctx.Err() == nil {
+			err := db.inTurn(ctx, func() error {
+				begun = time.Now() // the wait isn't the round's work
+				return db.compactTombstones(ctx)
+			})
+			if err != nil && ctx.Err() == nil {
 				db.log.Warn("can't compact deleted rows, so reads near them stay slow", "component", "storage",
 					"err", err)
 			}
@@ -193,11 +197,6 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 	if err := db.flushRangeDeletions(ctx); err != nil {
 		return err
 	}
-	// The Raft snapshot keeps the files that a compaction replaces. On a disk that is nearly low, only Reclaim
-	// compacts, after which the node replaces the snapshot.
-	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare < 0 {
-		return err
-	}
 	err := db.compactAbove(ctx, db.usualFloor(), func() error {
 		for cf := range familyCount {
 			if err := db.compactSuspects(ctx, cf); err != nil {
@@ -213,7 +212,7 @@ func (db *DB) compactTombstones(ctx context.Context) error {
 }
 
 // compactSuspects probes the rows on both sides of each suspect of a column family, and compacts them if they have
-// manyTombstones together.
+// manyTombstones together and there is room.
 func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 	var previous probedRange // the range that was probed forward from the previous suspect
 	for _, suspect := range db.n.suspects.take(cf) {
@@ -230,7 +229,7 @@ func (db *DB) compactSuspects(ctx context.Context, cf int) error {
 		after := probedRange{keyRange: keyRange{lo: []byte(suspect)}}
 		after.hi, after.tombstones, err = db.n.probe(cf, after.keyRange, 0)
 		if err == nil && before.tombstones+after.tombstones >= manyTombstones {
-			err = db.n.compactRange(cf, keyRange{lo: before.lo, hi: after.hi})
+			_, err = db.compactIfItFits(cf, keyRange{lo: before.lo, hi: after.hi})
 			after.tombstones = 0
 		}
 		if err != nil || after.hi == nil { // the probe has reached the end of the family

@@ -192,3 +192,31 @@ func TestCompactingTombstonesCopiesNoBlobs(t *testing.T) {
 		t.Errorf("the blob files were %v, and are %v", before, after)
 	}
 }
+
+func TestTombstonesAreCompactedWheneverThatFits(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		// room is the space above the floor, in multiples of the family's files.
+		room      float64
+		compacted bool
+	}{{"with room", 10, true}, {"without room", 0.9, false}} {
+		t.Run(test.name, func(t *testing.T) {
+			db := withoutRounds(t, smallDisk(t, 64*mib))
+			putAndDelete(t, db, 20_000, 20_000, func(i int) bool { return i < 19_000 }, func() {})
+			must(t, db.Flush())
+			floor := db.leftBytes() - int64(test.room*float64(db.fileBytes(cfMeta)))
+			db.opts.DiskLowBytes = floor * 5 / 6
+			must(t, db.compactTombstones(t.Context()))
+			if left := tombstonesIn(t, db, cfMeta); (left < manyTombstones) != test.compacted {
+				t.Errorf("%d tombstones are left", left)
+			}
+			st := &Store{}
+			st.current.Store(&generation{db: db, pins: newPins()})
+			for _, want := range []bool{test.compacted, false} {
+				if again, err := st.Reclaim(t.Context(), 0); again != want || err != nil {
+					t.Errorf("Reclaim asks for a snapshot: %v, want %v: %v", again, want, err)
+				}
+			}
+		})
+	}
+}

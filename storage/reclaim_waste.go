@@ -42,7 +42,7 @@ func (db *DB) waste() (waste, error) {
 	if err != nil {
 		return waste{}, err
 	}
-	if spare, err := db.opts.spareBytes(db.dir); err != nil || spare >= 0 {
+	if !db.isNearlyLow() {
 		return w, nil
 	}
 	var sum uint64

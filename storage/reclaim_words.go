@@ -63,9 +63,12 @@ func (db *DB) compactDropped(ctx context.Context) error {
 			span.hi = r.Limit
 		}
 	}
-	if waste <= db.fileBytes(cfWords)/droppedShare || ctx.Err() != nil {
-		db.n.suspects.keepDropped(inFiles)
-		return nil
+	compacted := false
+	if waste > db.fileBytes(cfWords)/droppedShare && ctx.Err() == nil {
+		compacted, err = db.compactIfItFits(cfWords, span)
 	}
-	return db.n.compactRange(cfWords, span)
+	if !compacted {
+		db.n.suspects.keepDropped(inFiles)
+	}
+	return err
 }

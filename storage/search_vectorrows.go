@@ -10,7 +10,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/internal/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -23,7 +22,7 @@ func (db *DB) vectorOptions() vectorcache.Options {
 	return vectorcache.Options{
 		LimitBytes: db.opts.vectorBytes(),
 		Dir:        db.dir,
-		SpareBytes: func() (int64, error) { return db.opts.spareBytes(db.dir) },
+		SpareBytes: db.spareBytes,
 		OutOfSpace: OutOfSpace,
 		NewQueue:   db.opts.NewSearchQueue,
 		Log:        db.log.With("component", "storage"),
@@ -120,18 +119,6 @@ func (st *Store) MakeRoom() error {
 		return nil
 	}
 	return db.vectors.RemoveFiles()
-}
-
-// freeBytes returns the free space of a folder's disk.
-func freeBytes(dir string) (int64, error) {
-	free, _, err := diskspace.Measure(dir)
-	return int64(free), err
-}
-
-// spareBytes returns the free space that writes don't need.
-func (o Options) spareBytes(dir string) (int64, error) {
-	free, err := freeBytes(dir)
-	return free - 2*o.DiskLowBytes, err
 }
 
 // vectorDB is a database as the vector cache sees it.

@@ -476,9 +476,8 @@ const manyUnflushed = 8 << 20
 // them from the write-ahead log, which takes several times as long. DB.Close waits for the flush only up to its timeout
 // for readers, because a slow disk may need minutes, and a supervisor would kill the process meanwhile.
 func (st *Store) flushLast(db *DB) {
-	unflushed := db.Unflushed()
-	if free, err := freeBytes(db.dir); unflushed < manyUnflushed || err != nil || uint64(free) < 4*unflushed ||
-		!db.pins.acquire() {
+	unflushed := int64(db.Unflushed())
+	if unflushed < manyUnflushed || db.leftBytes() < 3*unflushed || !db.pins.acquire() {
 		return
 	}
 	go func() {

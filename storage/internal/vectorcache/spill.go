@@ -325,7 +325,7 @@ func (c *Cache) removeFile(path string) error {
 
 // MakeRoom removes the files in a database's directory if they take more than the disk's spare space. It is called
 // before the database is opened, which needs space.
-func MakeRoom(dir string, spareBytes func() (int64, error)) {
+func MakeRoom(dir string, spareBytes int64) {
 	var taken int64
 	paths := spillPaths(dir)
 	for _, path := range paths {
@@ -333,7 +333,7 @@ func MakeRoom(dir string, spareBytes func() (int64, error)) {
 			taken += info.Size()
 		}
 	}
-	if spare, err := spareBytes(); err == nil && taken > spare {
+	if taken > spareBytes {
 		for _, path := range paths {
 			_ = os.Remove(path) // if that fails, opening the database reports the lack of space
 		}
