@@ -43,6 +43,7 @@ func markBelow(t *testing.T, db *DB, bytes int64) {
 
 func TestSmallBlobFilesAreNotMergedWithoutRoomForAll(t *testing.T) {
 	w, db := newFragmented(t)
+	w.change(func(b *Batch) { w.count(b, len(w.docs)+30) }) // uncounted documents would look like waste
 	markBelow(t, db, 4*mib)
 	if !db.blobsAreFragmented() {
 		t.Fatal("there is nothing to merge")
