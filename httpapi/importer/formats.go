@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
 	"github.com/snipdb/snipdb/httpapi/importer/internal/limit"
@@ -129,8 +130,8 @@ func readParquet(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
-	err = parquet.Read(file, in.Remarks, in.unpacked, func(row []byte) bool {
-		for _, rec := range in.topRecords(row, record{}) {
+	err = parquet.Read(file, in.Remarks, in.unpacked, isEmbeddingList, func(row *parquet.Row) bool {
+		for _, rec := range in.parquetRecords(row) {
 			rec.row = rec.plain && !rec.nested
 			if !yield(rec) {
 				return false
@@ -142,4 +143,27 @@ func readParquet(in *input, yield func(record) bool) error {
 		return fmt.Errorf("row %d: %w", in.count+1, err)
 	}
 	return err
+}
+
+// parquetRecords returns the records of a row. It uses the row's Vector only in the usual case: the row has a text, and
+// that is its only vector. In any other case, the numbers may become metadata.
+func (in *input) parquetRecords(row *parquet.Row) []record {
+	if row.Vector == nil {
+		return in.topRecords(row.JSON, record{})
+	}
+	f, _ := jsonFields(row.JSON) // topRecords reports an error
+	if _, hasSnippets := f["snippets"]; in.Vector == "" && !hasSnippets && in.findText(f, hasText) {
+		records := in.topRecords(row.JSON, record{})
+		var vectors []string
+		for name, v := range records[0].fields {
+			if isVectorName(name) || shortVectorName.MatchString(name) {
+				vectors = append(vectors, name+string(v.json))
+			}
+		}
+		if len(records) == 1 && len(vectors) == 1 && strings.HasSuffix(vectors[0], parquet.StandIn) {
+			records[0].parsedList = row.Vector
+			return records
+		}
+	}
+	return in.topRecords(row.Whole(), record{})
 }

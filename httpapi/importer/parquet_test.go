@@ -77,6 +77,35 @@ func TestParquetWithTheDeprecatedLZ4(t *testing.T) {
 	}
 }
 
+func TestAParquetVectorIsNeverLostToItsStandIn(t *testing.T) {
+	type one struct {
+		Text      string    `parquet:"text"`
+		Embedding []float64 `parquet:"embedding,list"`
+	}
+	type two struct {
+		Text      string    `parquet:"text"`
+		Embedding []float64 `parquet:"embedding,list"`
+		Other     []float32 `parquet:"title_vector,list"`
+	}
+	type textless struct {
+		Title     string    `parquet:"title"`
+		Embedding []float32 `parquet:"embedding,list"`
+	}
+	for file, want := range map[string]string{
+		parquetOf(t, []one{{"x", []float64{0.5, 2, 3}}}):                  "x[0.5 2 3]",
+		parquetOf(t, []two{{"x", []float64{0.1, 2, 3}, []float32{4, 5}}}): `{"embedding":[0.1,2,3],"title_vector":[4,5]}`,
+		parquetOf(t, []textless{{"x", []float32{0.5, 2, 3}}}):             "x[0.5 2 3]",
+	} {
+		if got := remarked(t, "f.parquet", file); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	long := parquetOf(t, slices.Repeat([]one{{"x", slices.Repeat([]float64{0.123456789}, 1536)}}, 200))
+	if bytes, _ := allocated("f.parquet", long); bytes > 200*1536*100 {
+		t.Errorf("each number takes %d bytes", bytes/200/1536)
+	}
+}
+
 func TestParquetWithHalfPrecision(t *testing.T) {
 	type row struct {
 		Text      string    `parquet:"text"`

@@ -68,6 +68,8 @@ type record struct {
 	// zeros.
 	vector     wire.Floats
 	nullVector bool
+	// parsedList has the numbers of the record's only list that may be a vector, if its field has parquet.StandIn.
+	parsedList wire.Floats
 	// namedVector is set if Options.Vector applies to the record.
 	namedVector bool
 	// vectorColumns names the columns of the row's table that hold vectors. bareText is set if, because the table has

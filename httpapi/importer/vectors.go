@@ -48,6 +48,9 @@ func isVectorName(name string) bool {
 	return strings.Contains(name, "vector") || strings.Contains(name, "embedding")
 }
 
+// isEmbeddingList reports whether a list of numbers in the named field can only be an embedding.
+func isEmbeddingList(name string) bool { return isVectorName(name) && embeddingName.MatchString(name) }
+
 // minDimension returns how many numbers a string in the named field needs to count as a vector. It returns 0 if the
 // name doesn't suggest a vector.
 func (o *Options) minDimension(name string) int {
@@ -281,6 +284,9 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 				vector = floats
 			}
 		}
+	}
+	if rec.parsedList != nil {
+		vector = rec.parsedList
 	}
 	switch {
 	case in.DropVectors:
