@@ -134,6 +134,7 @@ var foreignRequests = map[string]struct {
 	},
 	"POST /v1/collections/:collection/import": {"", `{"id":"theirs","content":"x"}`, 200},
 	"POST /v1/collections/:collection/files":  {"?name=a.json", `{"id":"theirs","content":"x"}`, 409},
+	"POST /v1/collections/:collection/sync":   {"?source=s", `{"files":[],"delete":true,"force":true}`, 200},
 	"GET /v1/collections/:collection/export":  {"", "", 200},
 	"GET /v1/collections/:collection/changes": {"", "", 200},
 	"GET /v1/collections/:collection/usage":   {"", "", 200},

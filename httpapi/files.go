@@ -3,6 +3,7 @@ package httpapi
 import (
 	"encoding/json"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,8 @@ const (
 	usualFileBytes = 1 << 20
 	// maxFileName bounds the name of an uploaded file, like the longest path on Linux.
 	maxFileName = 4096
+	// maxSourceName bounds the name of a source, which each of its documents records.
+	maxSourceName = 1024
 )
 
 // checkFileType refuses a form. Otherwise the Content-Type of a file is ignored, because clients rarely know it.
@@ -30,11 +33,11 @@ func (x *exchange) checkFileType() error {
 	return nil
 }
 
-// defaultTimeout returns the timeout of a request that names none. A file or a large document gets the longest, and so
+// defaultTimeout returns the timeout of a request that names none. Files and large documents get the longest, and so
 // do the APIs of other products, whose requests have no pages.
 func (x *exchange) defaultTimeout() time.Duration {
 	largeDocument := x.route.Body.Max > maxCommandBody && x.g.Request.ContentLength > snippet.MaxCommandBytes
-	if x.route.Body.File || largeDocument || x.route.API != apiOwn {
+	if x.route.Body.File || x.route.syncs() || largeDocument || x.route.API != apiOwn {
 		return x.maxTimeout()
 	}
 	return x.s.opts.DefaultTimeout
@@ -46,6 +49,12 @@ func importFile(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
+	if f.Name == "" {
+		return nil, apierr.Param(wire.ParamName, "is missing; a name such as notes.md tells the file's format and id")
+	}
+	if err := snippet.ValidateText(wire.ParamName, f.Name, maxFileName); err != nil {
+		return nil, apierr.Param(wire.ParamName, "must be UTF-8 of at most %d bytes", maxFileName)
+	}
 	if len(f.Data) == 0 { // only with in_folder; otherwise missingBody has refused it
 		skipped := &wire.FileResult{IDs: []string{}, Notes: []string{"the file is empty"}}
 		return &reply{status: http.StatusOK, body: skipped}, nil
@@ -54,7 +63,27 @@ func importFile(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: result}, err
 }
 
-// file validates the parameters of an upload.
+// syncFolder compares a folder with the documents of its source.
+func syncFolder(c *call) (*reply, error) {
+	f, err := c.file()
+	if err != nil {
+		return nil, err
+	}
+	if f.Source == "" {
+		return nil, apierr.Param(wire.ParamSource, "is missing; give the folder's absolute path, or a name for it")
+	}
+	var in wire.SyncInput
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if in.Files == nil {
+		return nil, apierr.Field("files", "is missing; an empty folder has an empty list")
+	}
+	result, err := c.write.Sync(c.ctx(), f, &in)
+	return &reply{status: http.StatusOK, body: result}, err
+}
+
+// file validates the parameters of an upload, except for its name.
 func (c *call) file() (write.File, error) {
 	f := write.File{
 		Name:        c.params.Get(wire.ParamName),
@@ -66,6 +95,10 @@ func (c *call) file() (write.File, error) {
 		OwnerField:  c.params.Get(wire.ParamOwnerField),
 		Dates:       c.params.Get(wire.ParamDates),
 		Decimals:    c.params.Get(wire.ParamDecimals),
+		Encoding:    c.params.Get(wire.ParamEncoding),
+		Source:      c.params.Get(wire.ParamSource),
+		TakesOver:   c.params.Get(wire.ParamTakesOver),
+		Replace:     c.query.replace,
 		Sync:        c.query.sync,
 		InFolder:    c.query.inFolder,
 		AllIDs:      c.query.allIDs,
@@ -73,11 +106,14 @@ func (c *call) file() (write.File, error) {
 
 		SentForceOwner: c.query.forceOwner,
 	}
-	if f.Name == "" {
-		return f, apierr.Param(wire.ParamName, "is missing; the file's name, such as notes.md, tells its format and id")
+	isValid := func(source string) bool { return snippet.ValidateText("", source, maxSourceName) == nil }
+	if c.params.Has(wire.ParamSource) && (f.Source == "" || !isValid(f.Source)) {
+		return f, apierr.Param(wire.ParamSource, "must be UTF-8 of 1 to %d bytes", maxSourceName)
 	}
-	if err := snippet.ValidateText(wire.ParamName, f.Name, maxFileName); err != nil {
-		return f, apierr.Param(wire.ParamName, "must be UTF-8 of at most %d bytes", maxFileName)
+	var err error
+	f.Folder, err = url.PathUnescape(c.g.GetHeader(wire.HeaderFolder))
+	if err != nil || !isValid(f.Folder) {
+		return f, apierr.Param(wire.HeaderFolder, "must be percent-encoded UTF-8 of at most %d bytes", maxSourceName)
 	}
 	if !slices.Contains([]string{"", importer.DayFirst, importer.MonthFirst, importer.AsText}, f.Dates) {
 		return f, apierr.Param(wire.ParamDates, "must be day-first, month-first or text")
@@ -88,7 +124,6 @@ func (c *call) file() (write.File, error) {
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {
 		f.TextFields = strings.Split(fields, ",")
 	}
-	var err error
 	if f.Metadata, err = c.fileMetadata(); err != nil {
 		return f, err
 	}

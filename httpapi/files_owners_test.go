@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -40,6 +41,21 @@ func (n *node) ownersAndIDs(t *testing.T) string {
 		all = append(all, owner+"/"+d.ID)
 	}
 	return strings.Join(all, " ")
+}
+
+// storeAsReleased stores the rows of f.jsonl in one batch, as the upload of an earlier release did.
+func (n *node) storeAsReleased(t *testing.T, rows, metadata string) {
+	var operations []string
+	for i, row := range strings.Fields(rows) {
+		owner, id, _ := strings.Cut(row, "/")
+		doc := `"content":"A row.","metadata":` + metadata
+		if owner != "-" {
+			doc += fmt.Sprintf(`,"owner":{"type":"user","id":%q}`, owner)
+		}
+		id = cmp.Or(id, fmt.Sprint("f.jsonl:", i+1))
+		operations = append(operations, fmt.Sprintf(`{"op":"put_doc","id":%q,"doc":{%s}}`, id, doc))
+	}
+	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`)
 }
 
 // inDoubt is a part of the note about documents that may be from another uploader's file.
@@ -145,7 +161,7 @@ func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 	const file = "name=f.jsonl"
 	withSync := func(t *testing.T, n *node, rows string) { n.upload(t, file+"&sync=true", ownedRows(rows)) }
 	as5a00bf7 := func(t *testing.T, n *node, rows string) { // it writes the mark, but not the uploader
-		n.upload(t, file, strings.ReplaceAll(ownedRows(rows), `{"text"`, `{"_upload":"f.jsonl","text"`))
+		n.storeAsReleased(t, rows, `{"_upload":"f.jsonl"}`)
 	}
 	for name, store := range map[string]func(*testing.T, *node, string){"with sync": withSync, "5a00bf7": as5a00bf7} {
 		for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
@@ -167,23 +183,21 @@ func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 	}
 }
 
-// Uploads without sync write no mark. The second one counts the stale rows, so the third must find them too.
 func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
 	n.upload(t, "name=f.jsonl&owner_type=user&owner_id=eve", ownedRows("- -"))
-	n.upload(t, "name=f.jsonl", ownedRows("ann ann bob"))
-	if got := n.upload(t, "name=f.jsonl", ownedRows("ann")); got.Stale != 2 {
+	n.storeAsReleased(t, "ann ann bob", "{}")
+	if got := n.upload(t, "name=f.jsonl", ownedRows("ann")); got.Deleted != 2 {
 		t.Errorf("without sync: %+v", got)
 	}
-	n.upload(t, "name=f.jsonl&sync=true", ownedRows("ann"))
 	if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1 eve/f.jsonl:1 eve/f.jsonl:2" {
 		t.Errorf("the collection has %s", stored)
 	}
 }
 
-// A file's rows have no mark before its first upload with sync. That sync can tell them from an owner's own file of the
-// same name only if they were written in a batch for several owners.
+// Up to 307f70b, an upload without sync wrote no mark. A sync can tell such rows from an owner's own file of the same
+// name only if they were written in a batch for several owners.
 //
 //test:long
 func TestSyncAfterAnUploadWithoutSync(t *testing.T) {
@@ -191,7 +205,7 @@ func TestSyncAfterAnUploadWithoutSync(t *testing.T) {
 		t.Run(first, func(t *testing.T) {
 			const withSync = "name=f.jsonl&sync=true"
 			n := startNode(t, nil)
-			n.upload(t, "name=f.jsonl", ownedRows(first))
+			n.storeAsReleased(t, first, "{}")
 			got := n.upload(t, withSync, ownedRows("ann"))
 			hasRemedy := strings.Contains(strings.Join(got.Notes, "\n"), "once more with sync=true")
 			if got.Deleted != deleted || hasRemedy != (deleted == 0) {

@@ -115,6 +115,7 @@ func costlyBodies() map[string][]costlyBody {
 			document, costly(`«{"snippets":[`+strings.Repeat("{},", 9000)+"{}]}\n»"),
 		),
 		"POST" + c + "/files":  {{`«{"text":"a"}` + "\n»", 16 << 10}}, // a child process parses it
+		"POST" + c + "/sync":   costly(`{"files":[«{},»{}]}`, `{"files":[],"failed":[«"",»""]}`),
 		"POST" + c + "/list":   all(ids, inside(`{"filter":%s}`, filters)),
 		"POST" + c + "/count":  filter,
 		"POST" + c + "/export": filter,
@@ -256,7 +257,7 @@ func sendCostlyBodies(t *testing.T, limit int64, bodies map[string][]costlyBody)
 			collection = "c"
 		}
 		path := strings.NewReplacer(":collection", collection, ":index", "0", ":point", "1", ":", "",
-			"/files", "/files?name=a.jsonl").Replace(r.Path)
+			"/files", "/files?name=a.jsonl", "/sync", "/sync?source=s").Replace(r.Path)
 		for _, b := range bodies[r.Method+" "+r.Path] {
 			// An earlier request may have deleted these.
 			n.do(t, "PUT", notesPath+"/docs/id", `{"content":"a","metadata":{"a":1}}`)

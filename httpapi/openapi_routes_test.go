@@ -104,7 +104,11 @@ var operations = map[string]operation{
 	},
 	"POST /v1/collections/{collection}/files": {
 		status: []int{200, 202}, in: "", out: wire.FileResult{},
-		codes: documentCodes + "invalid_file owner_conflict query_too_long rate_limited",
+		codes: documentCodes + "invalid_file owner_conflict source_conflict query_too_long rate_limited",
+	},
+	"POST /v1/collections/{collection}/sync": {
+		status: []int{200}, in: wire.SyncInput{}, out: wire.SyncResult{},
+		codes: "invalid_field limit_exceeded query_too_long rate_limited",
 	},
 	"GET /v1/collections/{collection}/usage": {
 		status: []int{200}, out: wire.UsageList{}, codes: "not_found",
@@ -208,6 +212,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamExpiresAt:      timeSchema,
 	wire.ParamByOwner:        flagSchema,
 	wire.ParamInFolder:       flagSchema,
+	wire.ParamReplace:        flagSchema,
 	wire.ParamSync:           flagSchema,
 	wire.ParamTimeout:        durationSchema,
 	wire.ParamCreatedBefore:  timeSchema,

@@ -414,6 +414,9 @@ func describedParameters(r *route) []object {
 	if slices.Contains(r.Params, wire.ParamForceOwner) {
 		add("header", "Prefer")
 	}
+	if slices.Contains(r.Params, wire.ParamSource) {
+		add("header", wire.HeaderFolder)
+	}
 	return out
 }
 
@@ -653,6 +656,9 @@ func TestOpenAPIExamplesWork(t *testing.T) {
 		}
 		if id == "importFile" {
 			path += "?name=raft.md"
+		}
+		if id == "syncFolder" {
+			path += "?source=wiki"
 		}
 		if id == "putEmbeddings" {
 			n.want(t, 200, nil, "PUT", "/v1/collections/notes/docs/d1/snippets/1", `{"content":"second"}`)

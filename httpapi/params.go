@@ -48,6 +48,7 @@ type parsedQuery struct {
 	stopOnError   bool
 	sync          bool
 	inFolder      bool
+	replace       bool
 	allIDs        bool
 	byOwner       bool
 	forceOwner    bool
@@ -122,6 +123,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.inFolder, err = parseWord(name, text, flagWords)
 	case wire.ParamByOwner:
 		q.byOwner, err = parseWord(name, text, flagWords)
+	case wire.ParamReplace:
+		q.replace, err = parseWord(name, text, flagWords)
 	case wire.ParamAllIDs:
 		q.allIDs, err = parseWord(name, text, flagWords)
 	case wire.ParamForceOwner:

@@ -99,8 +99,10 @@ func (r *route) writes() bool { return r.Kind >= byProposal }
 // its body is parsed.
 func (r *route) mayOnlyDelete() bool {
 	return r.Method == http.MethodDelete || r.BodyForm == deleteForm || strings.HasSuffix(r.Path, "/batch") ||
-		strings.HasSuffix(r.Path, "/points/delete") || r.forgets()
+		strings.HasSuffix(r.Path, "/points/delete") || r.forgets() || r.syncs()
 }
+
+func (r *route) syncs() bool { return strings.HasSuffix(r.Path, "/sync") }
 
 func (r *route) forgets() bool { return strings.HasSuffix(r.Path, "/forget") }
 
@@ -147,12 +149,16 @@ var (
 		wire.ParamAfter, wire.ParamAfterOwnerType, wire.ParamAfterOwnerID, wire.ParamPartial, wire.ParamWithSavedAt,
 	}, filterParams...)
 	importParams = []string{wire.ParamStopOnError, wire.ParamResults, wire.ParamWait}
-	fileParams   = []string{
-		wire.ParamName, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamWait,
-		wire.ParamIDPrefix, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
-		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs,
-		wire.ParamVectorField, wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamMetadata, wire.ParamExpiresAt,
+	// syncParams are those that the uploads of a folder have in common.
+	syncParams = []string{
+		wire.ParamSource, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamIDPrefix, wire.ParamEncoding,
+		wire.ParamMetadata, wire.ParamExpiresAt,
 	}
+	fileParams = append([]string{
+		wire.ParamName, wire.ParamWait, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
+		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs, wire.ParamVectorField,
+		wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamReplace, wire.ParamTakesOver,
+	}, syncParams...)
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,
 		wire.ParamWithEmbeddings,

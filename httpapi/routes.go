@@ -49,6 +49,8 @@ var routes = []route{
 	{Method: "POST", Path: "/v1/collections/:collection/import", Kind: byStream, Class: classBulk, Role: roleWrite, Stream: importDocuments, Body: importLines, Params: importParams},
 	{Method: "POST", Path: "/v1/collections/:collection/files", Kind: byProposal, Class: classBulk, Role: roleWrite,
 		Serve: importFile, Body: fileBody, Params: fileParams},
+	{Method: "POST", Path: "/v1/collections/:collection/sync", Kind: byProposal, Class: classBulk, Role: roleWrite,
+		Serve: syncFolder, Body: documentJSON, Params: syncParams},
 	{Method: "GET", Path: "/v1/collections/:collection/export", Kind: onAnyNode, Class: classBulk, Role: roleRead, Read: exportDocuments, Params: exportParams, Endless: true},
 	{Method: "GET", Path: "/v1/collections/:collection/changes", Kind: onAnyNode, Class: classFeed, Role: roleRead,
 		Poll: followChanges, Params: changesParams},

@@ -110,7 +110,7 @@ func TestTheMetadataOfAnUploadKeepsItsPagesAndSlides(t *testing.T) {
 		var found wire.SearchResult
 		n.want(t, 200, &found, "POST", collection+"/search", `{"text":"crane","neighbors":1}`)
 		hit := found.Hits[0]
-		if hit.Page != c.page || hit.Slide != c.slide || string(hit.Metadata) != c.stored {
+		if hit.Page != c.page || hit.Slide != c.slide || string(hit.Metadata) != withMark(c.stored) {
 			t.Errorf("%s with %s: got page %d, slide %d and %s", c.own, c.given, hit.Page, hit.Slide, hit.Metadata)
 		}
 		if before := hit.Before[0]; before.Page != min(c.page, 1) || before.Slide != min(c.slide, 1) {

@@ -3,9 +3,11 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -24,6 +26,9 @@ type importFlags struct {
 	importer.Options
 	godoc        string
 	separator    string
+	source       string
+	replace      bool
+	metadata     string
 	embedder     string
 	ids, metric  string
 	dryRun       bool
@@ -80,10 +85,12 @@ export" writes is imported unchanged. The report counts whatever is left out.
 A table of Postgres, as CSV or JSON lines, keeps its vectors, JSON, arrays, booleans and times.
 --vector and --owner-field name the columns with the vector and the owner.
 
-With --sync, unchanged files are skipped, and the documents of files that are gone are deleted.
-Documents that came from elsewhere are never touched. If a file may not be gone, as on a drive that
-isn't mounted or in an incomplete copy, its documents are held back until --force is given.
---watch synchronises whenever the folder changes.
+A file's source is its folder's path, or --source. A file that would replace a different text of
+another file or source is refused, unless --replace is given.
+
+With --sync, unchanged files are skipped, and the documents of the source's missing files are
+deleted. If more than 20 files are missing, or all, that needs --force. --watch synchronises
+whenever the folder changes.
 
 With --only-missing, documents that exist stay as they are, even if they are written meanwhile.
 Those that are stored, and those that exist but differ, are listed with their line or number.
@@ -114,6 +121,10 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
+	f.StringVar(&fl.source, "source", "", "name of the files' source (default: the folder's absolute path)")
+	f.BoolVar(&fl.replace, "replace", false, "replace the texts that other files or sources have under the same ids")
+	f.StringArrayVar(&fl.Exclude, "exclude", nil, "leave out what this pattern of a .gitignore matches; may be repeated")
+	f.StringVar(&fl.metadata, "metadata", "", "JSON object whose fields every document gets")
 	f.BoolVar(&fl.onlyMissing, "only-missing", false,
 		"store only documents that are missing, and list those that exist but differ")
 	f.BoolVar(&fl.force, "force", false,
@@ -146,6 +157,9 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		fl.hasWindow = f.Changed("window")
 		fl.hasWait = f.Changed("wait")
+		if f.Changed("source") && fl.source == "" {
+			return usagef("--source is empty; give a name, or leave the flag out")
+		}
 		if !fl.hasWait {
 			fl.wait = terminal(a.stdout) && terminal(a.stderr)
 		}
@@ -164,7 +178,7 @@ func (a *app) importDocuments(
 		Client: cl, Collection: collection, Godoc: fl.godoc, Internal: fl.internal, HasWindow: fl.hasWindow,
 		Embedder: fl.embedder, IDs: fl.ids, DryRun: fl.dryRun, Force: fl.force, ContinueFrom: fl.continueFrom,
 		Stdin: a.standardInput, Stderr: a.stderr, LastRefusal: a.retries.lastRefusal, OnlyMissing: fl.onlyMissing,
-		Metric: fl.metric,
+		Metric: fl.metric, Source: fl.source, Replace: fl.replace,
 	}
 	if a.hasOwnTimeout {
 		j.SampleTimeout = a.timeout
@@ -228,9 +242,17 @@ func (fl *importFlags) check(j *ingest.Job, args []string) (err error) {
 	if len(args) > 0 {
 		j.Name = args[0]
 	}
+	if filepath.IsAbs(j.Source) {
+		j.Source = filepath.Clean(j.Source)
+	}
+	if fl.metadata != "" && json.Unmarshal([]byte(fl.metadata), &j.Metadata) != nil {
+		return usagef(`--metadata must be a JSON object, such as {"project":"apollo"}`)
+	}
 	switch j.Options, err = fl.options(); {
 	case err != nil:
 		return err
+	case (j.Source != "" || len(fl.Exclude) > 0) && (j.Name == "" || j.Name == "-"):
+		return usagef("--source and --exclude need a folder or a file")
 	case fl.godoc != "" && len(args) > 0:
 		return usagef("give either a file or directory, or --godoc")
 	case fl.godoc == "" && len(args) == 0:

@@ -131,6 +131,9 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 			owner := &wire.Owner{Type: "agent", ID: "a1"}
 			return metaOnly(cl.ImportFile(ctx, "c", File{Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"}}))
 		}},
+		{`POST /v1/collections/c/sync?source=wiki {"files":[],"delete":true}`, true, func() (Meta, error) {
+			return metaOnly(cl.SyncFolder(ctx, "c", File{Name: "a.md", Source: "wiki"}, wire.SyncInput{Delete: true}))
+		}},
 		{`GET /v1/collections/c `, false, func() (Meta, error) { return metaOnly(cl.GetCollection(ctx, "c")) }},
 		{`GET /v1/collections?limit=3 `, false, func() (Meta, error) { return metaOnly(cl.ListCollections(ctx, 3, "")) }},
 		{`DELETE /v1/collections/c `, true, func() (Meta, error) { return cl.DeleteCollection(ctx, "c") }},

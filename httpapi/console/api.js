@@ -71,8 +71,7 @@
 /**
  * @typedef {{
  *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
- *   ids: string[], by_owner?: { owner?: Owner, ids: string[] }[],
- *   stale?: number, deleted?: number, replaced?: boolean,
+ *   stale?: number, deleted?: number,
  * }} FileResult
  */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */

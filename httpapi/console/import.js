@@ -23,7 +23,26 @@ const uploadSeconds = 90;
 /** How many files of a list are shown. */
 const shown = 20;
 const sameNameAdvice = "To keep different files with one name, drop their folders, or rename them.";
-const sameIDAdvice = "To keep both, give the records different ids, or use snipctl import.";
+/** The encodings that the user can choose for a text that isn't UTF-8, by their labels. */
+const encodings = {
+  "windows-1252": "Western European, as from Excel",
+  "windows-1250": "Central European",
+  "windows-1251": "Cyrillic",
+  "windows-1253": "Greek",
+  "windows-1254": "Turkish",
+  "windows-1255": "Hebrew",
+  "windows-1256": "Arabic",
+  shift_jis: "Japanese",
+  gbk: "Simplified Chinese",
+  big5: "Traditional Chinese",
+  "euc-kr": "Korean",
+  "utf-16le": "UTF-16",
+};
+/** The node's error about such a text has these words. */
+const encodingError = "name its encoding";
+
+/** The dropped folder that a path is in, if any. A browser knows only its name. @param {string} path */
+const sourceOf = (path) => (path.includes("/") ? `console:${path.split("/")[0]}` : undefined);
 
 /**
  * @param {string} collection
@@ -67,10 +86,16 @@ export function importing(collection, files, tools) {
   const notes = [];
   /** The files that were chosen before another one with the same name, which has taken their place. @type {Remark[]} */
   const superseded = [];
-  /** @type {Remark[]} */
-  const replaced = [];
-  /** The path of the file that has stored each document, by id and owner. @type {Map<string, string>} */
-  const fileOf = new Map();
+  /** The files that would replace another file's text. @type {Remark[]} */
+  const conflicts = [];
+  /** The files that aren't UTF-8. @type {Remark[]} */
+  const undecoded = [];
+  let encoding = "windows-1252";
+  /** The parameters that each file gets besides the usual ones. @type {Map<string, Record<string, string>>} */
+  const parametersOf = new Map();
+  /** The files that aren't stored in full. @type {Set<string>} */
+  const failed = new Set();
+  let total = 0;
   /** @type {string | undefined} */
   let broke;
   const stop = new AbortController();
@@ -144,15 +169,69 @@ export function importing(collection, files, tools) {
     busy = false;
     tools.redraw();
     if (!suitable || stop.signal.aborted) return;
-    step = "send";
     for (const remark of whySkipped()) leftOut.push(remark);
-    try {
+    await run(found.size, async () => {
       if (perOwner && isNew()) await ask(at(collection), { method: "PUT", json: { ids: "per_owner" } });
-      for (const [path, file] of found) {
-        tools.redraw();
-        await importFile(path, file);
-        sent++;
-      }
+      const deletions = [];
+      for (const source of new Set([...found.keys()].map(sourceOf)))
+        if (sync && source) deletions.push(await askToDelete(source));
+      await importFiles([...found.keys()]);
+      for (const deletion of deletions) await deletion?.();
+    });
+  }
+
+  /**
+   * Asks whether to delete the documents of the files that a folder no longer has, and returns the function that does.
+   * @param {string} source
+   */
+  async function askToDelete(source) {
+    const paths = [...found.keys()].filter((path) => sourceOf(path) === source);
+    const files = paths.filter((path) => found.get(path)?.size).map((path) => ({ path }));
+    /** @param {object} options */
+    const compare = (options) => {
+      const json = { files, skipped: [...skipped.keys()], failed: paths.filter((path) => failed.has(path)), ...options };
+      const target = at(collection, "sync") + query({ source });
+      return ask(target, { method: "POST", json, signal: stop.signal, seconds: uploadSeconds });
+    };
+    let plan = await compare({});
+    const force = plan.held_back > 0;
+    if (force) plan = await compare({ force });
+    /** @type {string[]} */
+    const missing = plan.missing;
+    if (missing.length === 0) return undefined;
+    const names = missing.slice(0, shown).join(", ") + (missing.length > shown ? ", …" : "");
+    const doubt = force ? " Check that the folder is complete, and that these files aren't only left out." : "";
+    const title = `Delete the documents of ${counted(missing.length, "missing file")}?`;
+    if (!(await confirm(title, `The folder no longer has ${names}.${doubt}`, "Delete"))) return undefined;
+    for (const { path, takes_over } of plan.send) parametersOf.set(path, { takes_over });
+    return async () => {
+      const outcome = await compare({ force, delete: true });
+      deleted += outcome.deleted;
+      for (const note of outcome.notes) notes.push({ path: source, text: sentence(note) });
+    };
+  }
+
+  /** Sends files again that were refused. @param {Remark[]} files @param {Record<string, string>} parameters */
+  function retry(files, parameters) {
+    const paths = files.splice(0).map(({ path }) => path);
+    for (const path of paths) parametersOf.set(path, { ...parametersOf.get(path), ...parameters });
+    void run(paths.length, () => importFiles(paths));
+  }
+
+  /** @param {string[]} paths */
+  async function importFiles(paths) {
+    for (const path of paths) {
+      tools.redraw();
+      await importFile(path, /** @type {File} */ (found.get(path)));
+      sent++;
+    }
+  }
+
+  /** Shows the progress of work that sends so many files. @param {number} files @param {() => Promise<void>} work */
+  async function run(files, work) {
+    [step, sent, total] = ["send", 0, files];
+    try {
+      await work();
     } catch (error) {
       if (!(error instanceof Failure) && !stop.signal.aborted) throw error;
       broke = stop.signal.aborted ? "You stopped it." : /** @type {Error} */ (error).message;
@@ -165,29 +244,22 @@ export function importing(collection, files, tools) {
   async function importFile(path, file) {
     if (file.size > maxFileBytes) {
       leftOut.push({ path, text: `It is larger than ${bytes(maxFileBytes)}. Use snipctl import.` });
+      failed.add(path);
       return;
     }
     try {
       const result = await upload(path, file);
+      deleted += result.deleted ?? 0;
       if (result.documents === 0) {
         leftOut.push({ path, text: sentence(result.notes?.join("; ") ?? "it has no text") });
         return;
       }
-      const groups = result.by_owner ?? [{ owner: undefined, ids: result.ids }];
-      const keys = groups.flatMap(({ owner, ids }) => ids.map((id) => JSON.stringify([id, owner])));
-      const shared = keys.filter((key) => fileOf.has(key));
-      applied += result.documents - shared.length;
+      applied += result.documents;
       stale += result.stale ?? 0;
-      deleted += result.deleted ?? 0;
-      if (shared[0] !== undefined) {
-        const what = `${counted(shared.length, "document")} of this import, such as “${JSON.parse(shared[0])[0]}”`;
-        replaced.push({ path, text: `It has replaced ${what} of ${fileOf.get(shared[0])}. ${sameIDAdvice}` });
-      } else if (result.replaced) {
-        const text = `Another text was stored under this name, or under the ids of its records. ${sameNameAdvice}`;
-        replaced.push({ path, text });
-      }
-      for (const key of keys) fileOf.set(key, path);
       const failures = result.failures ?? [];
+      if (result.failed > 0) failed.add(path);
+      if (failures.some(({ detail }) => detail.includes(encodingError)))
+        undecoded.push({ path, text: "Some of it is not valid text." });
       for (const { id, number, detail } of failures)
         refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: sentence(detail) });
       if (result.failed > failures.length)
@@ -197,17 +269,19 @@ export function importing(collection, files, tools) {
       if (!(error instanceof Failure)) throw error;
       // After a file that exceeds a quota, a smaller one or a replacement may still fit.
       if (!fileRefused.includes(error.status) && error.code !== "quota_exceeded") throw error;
-      leftOut.push({ path, text: error.message });
+      failed.add(path);
+      if (error.code === "source_conflict") conflicts.push({ path, text: error.message.replace(/ To keep both.*/, "") });
+      else if (error.message.includes(encodingError)) undecoded.push({ path, text: "It is not valid text." });
+      else leftOut.push({ path, text: error.message });
     }
   }
 
   /** @param {string} path @param {File} file @returns {Promise<import("./api.js").FileResult>} */
   async function upload(path, file) {
     const options = { method: "POST", type: "application/octet-stream", body: file, key: newKey() };
-    const inFolder = path.includes("/") ? "true" : undefined;
-    const allIDs = found.size > 1 ? "true" : undefined; // to compare them with those of the other files
-    const parameters = { name: path, sync: sync ? "true" : undefined, in_folder: inFolder, all_ids: allIDs };
-    const target = at(collection, "files") + query(parameters);
+    const source = sourceOf(path);
+    const parameters = { name: path, source, in_folder: source && "true", sync: sync ? "true" : undefined };
+    const target = at(collection, "files") + query({ ...parameters, ...parametersOf.get(path) });
     for (let tries = 1; ; tries++) {
       try {
         return await ask(target, { ...options, signal: stop.signal, seconds: uploadSeconds });
@@ -271,9 +345,8 @@ export function importing(collection, files, tools) {
           void lookUp(collection);
         },
       }),
-      h("p.hint", null, "A new name creates a collection. Documents with the same id are replaced whole, with their vectors."),
+      h("p.hint", null, "A new name creates a collection. A new version of a file replaces its documents."),
       refusal && h("p.problem", { role: "alert" }, refusal),
-      // A new collection needs this too: rows with ids of their own are only found later if this upload marks them.
       h(
         "label",
         null,
@@ -309,13 +382,13 @@ export function importing(collection, files, tools) {
   };
 
   const progress = () => [
-    h("p", { role: "status" }, `${count(sent)} of ${counted(found.size, "file")}`),
-    h("progress", { max: found.size, value: String(sent), "aria-label": "Import" }),
+    h("p", { role: "status" }, `${count(sent)} of ${counted(total, "file")}`),
+    h("progress", { max: total, value: String(sent), "aria-label": "Import" }),
     h("div.actions", null, h("button", { type: "button", onclick: () => stop.abort() }, "Stop")),
   ];
 
   const result = () => [
-    h("p", { role: "status" }, `${counted(applied, "document is", "documents are")} in ${collection}.`),
+    h("p", { role: "status" }, `${counted(applied, "document was", "documents were")} stored in ${collection}.`),
     deleted > 0 && h("p", null, `${counted(deleted, "document was", "documents were")} deleted.`),
     stale > 0 &&
       h("p", null, `${counted(stale, "document is", "documents are")} still stored, but no longer in these files.`),
@@ -326,7 +399,23 @@ export function importing(collection, files, tools) {
         `The import ended early: ${broke} Import the same files again to go on.`,
       ),
     problems("Files with the same name", superseded),
-    problems(`${counted(replaced.length, "file")} replaced`, replaced),
+    problems(`${counted(conflicts.length, "file")} would replace other texts`, conflicts),
+    conflicts.length > 0 && [
+      h("p.hint", null, "To keep both, import into another collection, or drop one folder that has both files."),
+      h("button.danger", { type: "button", onclick: () => retry(conflicts, { replace: "true" }) }, "Replace the texts"),
+    ],
+    problems(`${counted(undecoded.length, "file")} in another encoding`, undecoded),
+    undecoded.length > 0 && [
+      h("label", { for: "encoding" }, "Encoding"),
+      h(
+        "select",
+        { id: "encoding", onchange: (event) => void (encoding = event.currentTarget.value) },
+        Object.entries(encodings).map(([value, name]) =>
+          h("option", { value, selected: value === encoding }, `${name} (${value})`),
+        ),
+      ),
+      h("button", { type: "button", onclick: () => retry(undecoded, { encoding }) }, "Import with this encoding"),
+    ],
     problems(`${counted(leftOut.length, "file")} left out`, leftOut),
     problems(`${counted(refused.length, "document")} refused`, refused),
     problems("Notes", notes),

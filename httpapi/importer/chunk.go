@@ -29,8 +29,10 @@ type Document struct {
 	// Snippets and Bytes are the size of the whole document.
 	Snippets int
 	Bytes    int64
-	// Exported is as in Item.
+	// These are as in Item.
 	Exported bool
+	Path     string
+	Lines    []int
 }
 
 // Whole returns the document with all of its snippets.
@@ -77,6 +79,8 @@ func (i Item) Divide() (Document, error) {
 		size += len(doc.Owner.Type) + len(doc.Owner.ID)
 	}
 	out := Document{Number: i.Number, Snippets: len(doc.Snippets), Bytes: int64(size), Exported: i.Exported}
+	out.Path = i.Path
+	out.Lines = i.Lines
 	var groups [][]wire.SnippetInput
 	begin := 0
 	for at, s := range doc.Snippets {

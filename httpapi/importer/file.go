@@ -16,6 +16,8 @@ type Result struct {
 	// Documents have their texts in Content, or in Snippets if they have vectors. A document may be too large for one
 	// write; see Item.Divide.
 	Documents []wire.DocumentInput `json:"documents"`
+	// Items are the items of Documents.
+	Items []Item `json:"-"`
 	// Failures are the records, or the files of an archive, that could not be read.
 	Failures []Failure `json:"failures,omitempty"`
 	// LeftOut is what the file has and the documents don't, sorted by What.
@@ -86,6 +88,7 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
 			}
 			result.Documents = append(result.Documents, item.Doc)
+			result.Items = append(result.Items, item)
 		}
 	}
 	for reason, n := range source.PassedOver {

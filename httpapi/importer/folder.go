@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,6 +43,14 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 	if !o.NoIgnore {
 		ignored = rulesAbove(dir)
 	}
+	excluded := ignoreRules{}
+	for _, pattern := range o.Exclude {
+		rule, ok := parseIgnoreRule(strings.TrimPrefix(pattern, "./"))
+		if !ok {
+			return nil, fmt.Errorf("--exclude %q is no pattern of a .gitignore, such as *.log or /drafts/", pattern)
+		}
+		excluded[dir] = append(excluded[dir], rule)
+	}
 	found := []File{}
 	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
 		skip := func(reason string) error {
@@ -57,6 +66,8 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 			return err
 		case name != dir && hidden(entry.Name()):
 			return skip("hidden")
+		case name != dir && excluded.match(name, entry.IsDir()):
+			return skip("excluded")
 		case name != dir && ignored.match(name, entry.IsDir()):
 			return skip("named in .gitignore")
 		case name != dir && entry.IsDir() && slices.Contains(o.SkipFolders, entry.Name()):
@@ -100,6 +111,28 @@ type Previous interface {
 // version is part of Item.Hash. Increase it when files of all kinds become different documents, so that folders are
 // read again. For one kind, increase kind.version.
 const version = 1
+
+// Version changes whenever version or that of any kind does.
+func Version() int {
+	sum := version
+	for _, k := range kinds {
+		sum += k.version
+	}
+	return sum
+}
+
+// MayHaveDocuments reports whether the name of a folder's file makes it worth sending to a node.
+func MayHaveDocuments(name string) bool {
+	ext := extension(name)
+	isPacked := len(unpackedNames(name)) > 1 || ext == ".zip" || ext == ".tar"
+	return isPacked || ext == "" || kindOfName(name) != nil || unreadable[ext] != "" ||
+		changelog.MatchString(path.Base(name))
+}
+
+// isNamedAsDocument reports whether the file's name, and not only its content, is a reason to read it.
+func (in *input) isNamedAsDocument() bool {
+	return MayHaveDocuments(in.path) || configLanguages[extension(in.path)] != ""
+}
 
 // skipUnchanged sets the hash of the current file, and reports whether the file needn't be read.
 func (f *files) skipUnchanged(local string) bool {

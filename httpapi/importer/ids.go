@@ -91,6 +91,11 @@ func (o *Options) Key(id string, owner *wire.Owner) string {
 	return snippet.DocumentKey(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
 }
 
+// QualifiedID returns PATH#ID, the id of a document whose own id another file has. path is Item.Path.
+func (o *Options) QualifiedID(path, id string) string {
+	return FitID(o.Prefix + path + "#" + strings.TrimPrefix(id, o.Prefix))
+}
+
 // uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
 // another file uses the same id, this document gets "PATH#ID". namedOwner is the owner that the file gives the
 // document, or nil.
@@ -100,7 +105,7 @@ func (f *files) uniqueID(
 	id := doc.ID
 	key := func(id string) string { return f.Key(id, doc.Owner) }
 	canBeNumbered := in.path != "" || in.Prefix != ""
-	qualified := FitID(in.Prefix + in.path + "#" + strings.TrimPrefix(id, in.Prefix))
+	qualified := f.QualifiedID(in.path, id)
 	// In the form of the HTTP API, only an id that is too long is changed. The node refuses other invalid ones.
 	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
 		id = FitID(id)

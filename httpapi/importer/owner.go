@@ -52,13 +52,23 @@ func isMarkedForOther(metadata []byte, owner string) bool {
 	var marks struct {
 		Uploader *string `json:"_upload_by"`
 		Import   *struct {
-			Owner string `json:"owner,case:ignore"`
+			Owner      string `json:"owner,case:ignore"`
+			Source     string `json:"source,case:ignore"`
+			File       string `json:"file"`
+			NamedOwner bool   `json:"named_owner,case:ignore"`
 		} `json:"_import"`
 	}
 	if json.Unmarshal(metadata, &marks) != nil {
 		return true
 	}
-	return marks.Uploader != nil && *marks.Uploader != owner || marks.Import != nil && marks.Import.Owner != owner
+	if from := marks.Import; from != nil && from.Owner != owner {
+		// The short mark of a single file leaves out the owner if it is the document's.
+		impliesOwner := from.File != "" && from.Owner == "" && from.Source == "" && !from.NamedOwner
+		if !impliesOwner {
+			return true
+		}
+	}
+	return marks.Uploader != nil && *marks.Uploader != owner
 }
 
 func (in *input) dropSyncMarks(doc *wire.DocumentInput) {

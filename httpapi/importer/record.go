@@ -658,6 +658,7 @@ func (f *files) record(in *input, rec record) bool {
 	}
 	item.Doc, item.Err = in.document(&rec)
 	item.NullVector = rec.nullVector
+	item.Path = in.path
 	f.settleDimension(&item)
 	if len(rec.lines) <= snippet.MaxSnippets { // the text isn't continued in further documents
 		item.Lines = rec.lines

@@ -37,6 +37,8 @@ type Item struct {
 	From string
 	// File is the path below the folder of the file or archive that has the document.
 	File string
+	// Path is File without the extension of a compression, or the path in an archive. Ids are made of it.
+	Path string
 	// Hash identifies the content of File and the options, if the file is this one document. See Previous.
 	Hash string
 	// Lines has the line of the file at which each snippet begins, if the file is Markdown, source code or plain text.
@@ -130,6 +132,8 @@ type Options struct {
 	Dates, Decimals string
 	// NoIgnore also reads the files of a folder that .gitignore names.
 	NoIgnore bool
+	// Exclude has patterns, as in a .gitignore at the top of a folder, for what isn't read even with NoIgnore.
+	Exclude []string
 	// SkipFolders has the names of subfolders that aren't read, at any depth. Source.PassedOver counts them by name.
 	SkipFolders []string
 	// ConfigFiles also reads the YAML and TOML files of a folder or archive, as source code. They often hold passwords.
@@ -475,6 +479,10 @@ func (f *files) stream(name string, r io.Reader, depth int) error {
 		return nil
 	case errors.Is(err, errNothing) && !f.single && f.number == before:
 		f.passedOver[fmt.Sprintf("%s without texts", cmp.Or(extension(in.path), path.Base(in.path)))]++
+		return nil
+	case err != nil && !f.single && f.number == before && f.Kind == "" && !in.isNamedAsDocument():
+		// Only its content suggested a format, as that of logo.ai suggests PDF.
+		f.passedOver[extension(in.path)]++
 		return nil
 	case err != nil:
 		return f.fileError(in.path, err)

@@ -1,6 +1,9 @@
-// Package loader stores a file's documents in the cases that take more than one write. Both snipctl import and a node's
-// uploads use it, each with its own implementation of Collection. It reads no files: package importer does.
+// Package loader has the rules for storing files that snipctl import and a node's uploads share. Each has its own
+// implementation of Collection. It reads no files: package importer does.
 //
+//   - origin.go has what a document records of its file, and source.go decides which documents a file may replace.
+//   - missing.go decides which deletions a sync holds back.
+//   - overlay.go gives the caller's metadata to the documents.
 //   - text.go stores a text that is continued in further documents, and finds the continuations of earlier versions.
 //   - quota.go computes what documents add to a quota, and predicts whether a sequence of writes fits.
 //   - swap.go stores documents in place of stale ones, for an owner whose quota has no room for both.
@@ -14,18 +17,9 @@
 //   - Only snipctl swaps documents in several steps. The steps depend on what is stored, so a retried upload would take
 //     different steps, which wouldn't match the stored idempotency keys.
 //   - Only snipctl builds an export's document by appends, if it is too large for one request.
-//
-// A row is stale if an earlier version of a file had it, and the current version doesn't. Both callers recognize the id
-// of a numbered row with importer.Options.FileInID, and delete stale rows after writing the new ones. But they store
-// different marks in the metadata, whose format can't change, so each has its own code to find stale rows:
-//
-//   - snipctl's mark, _import, names a folder, and is on all documents from that folder. A sync lists these documents
-//     before it writes, so that it can skip unchanged ones and notice rows that have moved to another file. Its risk is
-//     that it has seen only a part of the folder.
-//   - An upload's mark, _upload, names only a file, and isn't written before the first upload with sync=true, so rows
-//     are also found by their ids. An upload lists the rows after it has written, and compares their times, because a
-//     replay must not undo a later upload. It always sees the whole file. Its risk is that another owner has uploaded a
-//     file of the same name, which _upload_by shows.
+//   - snipctl lists a source's documents before it writes, so that it can skip unchanged rows and notice those that
+//     have moved to another file. An upload lists a file's rows after it has written, and compares their times, because
+//     a replay must not undo a later upload.
 //
 // The package is importable only because two top-level folders need it. It must stay free of cgo.
 //
@@ -49,8 +43,7 @@ import (
 // A write has three outcomes. It is applied. Or it returns a refusal, because of what it contains: nothing is applied,
 // and other writes may still succeed. Or it returns an error, which ends the import, and may have been applied.
 type Collection interface {
-	// Read calls use for each of the keys that has a document.
-	Read(ctx context.Context, keys []string, withTexts bool, use func(key string, doc *wire.Document)) error
+	Reader
 	// Quota returns the limits for each owner. oneOwner is set if the token gives all documents its own owner.
 	Quota(ctx context.Context) (quota wire.Quota, oneOwner bool, err error)
 	// Usage returns what an owner stores. nil stands for the token's owner.
@@ -62,6 +55,12 @@ type Collection interface {
 	Batch(ctx context.Context, puts []*importer.Document, deletes []Stored) (refusal *wire.Problem, err error)
 	// Delete deletes documents, not atomically, and counts them. It skips those that are gone or have another revision.
 	Delete(ctx context.Context, docs []Stored) (deleted int, err error)
+}
+
+// Reader is the part of a Collection that reads documents.
+type Reader interface {
+	// Read calls use for each of the keys that has a document.
+	Read(ctx context.Context, keys []string, withTexts bool, use func(key string, doc *wire.Document)) error
 }
 
 // Stored is a stored document that is to be deleted.
@@ -99,11 +98,11 @@ func New(c Collection, o importer.Options) *Loader {
 	return &Loader{collection: c, options: o, texts: map[string]notedText{}, partKeys: map[string]bool{}}
 }
 
-// read is Collection.Read for keys that come from a file. An invalid one has no document, and is left for its write to
+// read is Reader.Read for keys that come from a file. An invalid one has no document, and is left for its write to
 // refuse.
-func (l *Loader) read(ctx context.Context, keys []string, withTexts bool, use func(string, *wire.Document)) error {
+func read(ctx context.Context, c Reader, keys []string, withTexts bool, use func(string, *wire.Document)) error {
 	keys = slices.DeleteFunc(keys, func(key string) bool { return snippet.ValidateDocumentKey("id", key) != nil })
-	return l.collection.Read(ctx, keys, withTexts, use)
+	return c.Read(ctx, keys, withTexts, use)
 }
 
 func (l *Loader) keyOf(doc *importer.Document) string {

@@ -155,7 +155,7 @@ func (l *Loader) newForecast(ctx context.Context, puts []*importer.Document, del
 		keys = append(keys, l.keyOf(doc))
 	}
 	withTexts := quota.Bytes > 0
-	err = l.read(ctx, keys, withTexts, func(key string, doc *wire.Document) {
+	err = read(ctx, l.collection, keys, withTexts, func(key string, doc *wire.Document) {
 		f.stored[key] = sizeOfStored(doc)
 	})
 	return f, err

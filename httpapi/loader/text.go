@@ -138,7 +138,8 @@ func (l *Loader) StaleParts(
 			}
 		}
 		found = nil
-		err := l.read(ctx, slices.Sorted(maps.Keys(candidates)), false, func(key string, doc *wire.Document) {
+		keys := slices.Sorted(maps.Keys(candidates))
+		err := read(ctx, l.collection, keys, false, func(key string, doc *wire.Document) {
 			part := candidates[key]
 			pathField := TextPath(doc.Metadata)
 			isOfText := pathField == part.path || pathField == l.texts[part.path].pathField

@@ -118,8 +118,8 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 			return message{}, err
 		}
 	}
-	for _, doc := range file.Documents {
-		if err := send(itemOf(doc)); err != nil {
+	for _, item := range file.Items {
+		if err := send(itemOf(item)); err != nil {
 			return message{}, err
 		}
 	}
@@ -127,13 +127,14 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 }
 
 // itemOf returns the item of a document, or its problem if it exceeds a limit.
-func itemOf(doc wire.DocumentInput) Item {
-	divided, err := importer.Item{Doc: doc}.Divide()
+func itemOf(item importer.Item) Item {
+	item.Number = 0 // a failure has a number only if it can't be parsed
+	divided, err := item.Divide()
 	if err == nil && divided.Bytes > maxDocument {
 		err = fmt.Errorf("the document has more than %d MiB; use snipctl import", maxDocument>>20)
 	}
 	if err != nil {
-		return Item{Document: importer.Document{First: wire.DocumentInput{ID: doc.ID}}, Problem: err.Error()}
+		return Item{Document: importer.Document{First: wire.DocumentInput{ID: item.Doc.ID}}, Problem: err.Error()}
 	}
 	return Item{Document: divided}
 }

@@ -51,6 +51,7 @@ const (
 	CodeAlreadyExists      Code = "already_exists"
 	CodeRevisionMismatch   Code = "revision_mismatch"
 	CodeOwnerConflict      Code = "owner_conflict"
+	CodeSourceConflict     Code = "source_conflict"
 	CodeCollectionConflict Code = "collection_conflict"
 	CodeWriteConflict      Code = "write_conflict"
 	CodeLimitExceeded      Code = "limit_exceeded"
@@ -166,6 +167,8 @@ var Codes = []CodeInfo{
 		"Read it again and repeat the change."},
 	{CodeOwnerConflict, 409, RetryNever, "The owner of a document can't change",
 		"Delete the document first, or leave the owner out."},
+	{CodeSourceConflict, 409, RetryNever, "The file would replace a different text of another file or source",
+		"Set id_prefix to keep both, source to continue that source, or replace=true."},
 	{CodeCollectionConflict, 409, RetryNever, "The dimension and metric can't change while vectors are stored, or the analyzer while documents are",
 		"Use another collection; or for another analyzer reindex this one, and for another embedder reembed it."},
 	{CodeWriteConflict, 409, RetryPause, "Another write changed the same thing at the same moment", "Retry."},

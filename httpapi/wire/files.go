@@ -1,5 +1,9 @@
 package wire
 
+// HeaderFolder is the absolute path of an uploaded file's folder, percent-encoded. It is the default for ParamSource.
+// Clients send it unasked, so it is a header, which a node that knows no sources ignores.
+const HeaderFolder = "X-Snipdb-Folder"
+
 // FileResult is the response of POST …/files. At least one document was stored. Check Failed for the others.
 type FileResult struct {
 	// Documents is how many documents were stored.
@@ -19,7 +23,7 @@ type FileResult struct {
 	Replaced bool `json:"replaced,omitempty"`
 	// Stale is how many documents of an earlier file with this name are left, which this file doesn't have.
 	Stale int `json:"stale,omitempty"`
-	// Deleted is how many such documents sync=true has deleted.
+	// Deleted is how many such documents were deleted. Without sync=true, only those whose ids are made of the name are.
 	Deleted int `json:"deleted,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`
@@ -40,4 +44,49 @@ type FileFailure struct {
 	ID     string `json:"id,omitempty"`
 	Code   Code   `json:"code"`
 	Detail string `json:"detail"`
+}
+
+// SyncInput is the body of POST …/sync: a folder as it is now. All paths are below the folder, with slashes.
+type SyncInput struct {
+	// Files are the files that the client would upload.
+	Files []SyncFile `json:"files"`
+	// Skipped are files and subfolders that exist, but are left out. Only Force deletes their documents.
+	Skipped []string `json:"skipped,omitempty"`
+	// Failed are files and subfolders that can't be read, or were refused. Their documents stay. So do those of missing
+	// files with the extension of a new file that has failed, unless Force is set.
+	Failed []string `json:"failed,omitempty"`
+	// Delete deletes the documents of the missing files. Without it, nothing is changed.
+	Delete bool `json:"delete,omitempty"`
+	// Force holds nothing back.
+	Force bool `json:"force,omitempty"`
+}
+
+// SyncFile is a file of a folder.
+type SyncFile struct {
+	Path string `json:"path"`
+	// SHA256 is the hash of the file's bytes, in hexadecimal. A file without one is always to be sent.
+	SHA256 string `json:"sha256,omitempty"`
+}
+
+// SyncResult is the response of POST …/sync. A file that is neither in Send nor in Unknown is unchanged.
+type SyncResult struct {
+	// Send are the files to upload.
+	Send []FileToSend `json:"send"`
+	// Unknown are the files whose names show no format that a node reads.
+	Unknown []string `json:"unknown"`
+	// Missing are the files whose documents Delete deletes.
+	Missing []string `json:"missing"`
+	// Deleted is how many documents were deleted.
+	Deleted int `json:"deleted"`
+	// HeldBack is how many documents of other missing files only Force deletes.
+	HeldBack int `json:"held_back"`
+	// Notes say why.
+	Notes []string `json:"notes"`
+}
+
+// FileToSend is a file that is new, has changed, or isn't stored in full.
+type FileToSend struct {
+	Path string `json:"path"`
+	// TakesOver is for the upload's parameter of that name. It lets a renamed table keep the ids of its rows.
+	TakesOver string `json:"takes_over,omitempty"`
 }

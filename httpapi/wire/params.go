@@ -55,6 +55,10 @@ const (
 	ParamMetadata       = "metadata"       // upload: a JSON object whose fields every document gets
 	ParamExpiresAt      = "expires_at"     // upload: when the documents expire, RFC 3339
 	ParamSync           = "sync"           // upload: delete the documents that only an earlier file with the name has
+	ParamSource         = "source"         // upload: the name of the file's source
+	ParamReplace        = "replace"        // upload: replace the texts of other files and sources
+	ParamTakesOver      = "takes_over"     // upload: FileToSend.TakesOver
+	ParamEncoding       = "encoding"       // upload: the character encoding of a text
 	// ParamAfterOwnerType and ParamAfterOwnerID name the owner of the document in ParamAfter, if ids are per owner.
 	ParamAfterOwnerType = "after_owner_type"
 	ParamAfterOwnerID   = "after_owner_id"

@@ -22,12 +22,14 @@ import (
 //   - upload.go: a child process parses the whole file, so a file that can't be read stores nothing. upload_fit.go cuts
 //     the snippets that are too long for the collection's model.
 //   - upload_caller.go applies and checks what the request says about metadata, expiry and owner.
+//   - upload_source.go refuses a file that would replace another source's text, and marks the documents.
 //   - upload_replaced.go compares the file with what it is going to replace.
 //   - upload_store.go stores the documents in steps, and upload_quota.go deals with those that a quota refuses.
 //   - upload_stale.go counts or deletes what an earlier version of the file has left. upload_owners.go tells its
 //     rows from other owners' files of the same name.
 //
-// Long texts and quotas follow the rules of package loader, which reaches the node through upload_collection.go.
+// upload_sync.go tells a client which files of a folder to upload, and deletes the documents of those that are gone.
+// Sources, long texts and quotas follow package loader, which reaches the node through upload_collection.go.
 
 const (
 	// itemOverhead is the memory of a parsed document besides its texts and vectors.
@@ -56,7 +58,13 @@ type File struct {
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
 	// These are as in importer.Options.
-	VectorField, OwnerField, Dates, Decimals string
+	VectorField, OwnerField, Dates, Decimals, Encoding string
+	// Source is the name of the file's source, and Folder the client's path of it. Either may be empty.
+	Source, Folder string
+	// Replace lets the file replace the texts of other files and sources.
+	Replace bool
+	// TakesOver has the fileToken of each file whose ids this one may take.
+	TakesOver string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
 	// InFolder is as in importer.Options. A file that is skipped is not an error.
@@ -74,12 +82,16 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 	}
 	if f.InFolder && len(u.items) == 0 {
 		u.result.IDs = []string{} // the response has an empty list, not null
-		return &u.result, nil
+		if !f.Sync || !u.source.Tracked || !f.isEmptied() {
+			return &u.result, nil
+		}
+		o.Begun = true
+		return &u.result, u.handleStale(ctx)
 	}
 	if err := u.checkForcedIDs(ctx); err != nil {
 		return nil, err
 	}
-	if err := u.findMark(ctx); err != nil {
+	if err := u.place(ctx); err != nil {
 		return nil, err
 	}
 	if err := u.findEarlierBatches(ctx); err != nil {
@@ -109,8 +121,11 @@ func (o *Operation) Upload(ctx context.Context, f File) (*wire.FileResult, error
 type upload struct {
 	o    *Operation
 	file File
-	// givenPaths has the names in file.Metadata. It is nil until overlay needs it.
-	givenPaths pathTrie
+	// metadata applies file.Metadata.
+	metadata loader.Overlay
+	source   *loader.Source
+	// parameters is the part of loader.Origin.Sum that doesn't depend on the file: see upload_sync.go.
+	parameters string
 
 	// options make the keys of the file's documents.
 	options importer.Options
@@ -141,12 +156,11 @@ type upload struct {
 	forcedIDs []snippet.Key
 	// ownIDs is set if the file has ids that are not made of its name.
 	ownIDs bool
-	// marked is set if the file's earlier version has the mark of upload_stale.go.
-	marked bool
+	// replacesEarlier is set if the file replaces what may be its earlier version, replacesSourceless if that records
+	// no source, and replacesUnmarked if it doesn't even record its file.
+	replacesEarlier, replacesSourceless, replacesUnmarked bool
 	// earlierBatches wrote the stored versions of the file's rows: see upload_owners.go.
 	earlierBatches batchOwners
-	// replaced is set once a step has replaced a document.
-	replaced bool
 	// mixture is the warning about a long text at which an error has ended the upload.
 	mixture string
 	// vectorSample has some of the stored texts that came with vectors.
@@ -162,17 +176,18 @@ func (u *upload) free() {
 	}
 }
 
-// parse fills u.items.
-func (u *upload) parse(ctx context.Context) error {
+// prepare sets what follows from the request and the collection, and returns what the parser needs.
+func (u *upload) prepare(ctx context.Context) (importer.Options, modelWindow, error) {
 	o := u.o
 	coll, window, err := o.w.destination(ctx, o.Collection)
 	if err != nil {
-		return err
+		return importer.Options{}, window, err
 	}
 	f := &u.file
 	options := importer.Options{
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
 		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder, Vector: f.VectorField, OwnerField: f.OwnerField,
+		Encoding: f.Encoding,
 	}
 	if coll != nil {
 		options.Dimension = coll.Dimension
@@ -190,6 +205,19 @@ func (u *upload) parse(ctx context.Context) error {
 		options.IDsPerOwner = false // for the parser: all documents that can be stored have the token's owner
 	}
 	u.loader = loader.New(u, u.options)
+	u.metadata = loader.NewOverlay(f.Metadata)
+	u.source = u.newSource()
+	u.parameters = f.hashParameters(window.tokens)
+	return options, window, nil
+}
+
+// parse fills u.items.
+func (u *upload) parse(ctx context.Context) error {
+	o, f := u.o, &u.file
+	options, window, err := u.prepare(ctx)
+	if err != nil {
+		return err
+	}
 	keep := func(item parser.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
 	if err != nil {
@@ -220,8 +248,15 @@ func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {
 // keep adds an item, within the node's memory for uploads.
 func (u *upload) keep(ctx context.Context, item parser.Item) error {
 	u.overlay(&item.Document) // first, because each copy of the metadata takes memory
+	u.items = append(u.items, item)
+	mark := len(u.source.Name) + len(u.file.Name)
+	return u.reserve(ctx, item.Document.Bytes+int64(len(item.Problem)+mark)+itemOverhead)
+}
+
+// reserve accounts for more memory of the items.
+func (u *upload) reserve(ctx context.Context, bytes int64) error {
 	memory := u.o.w.opts.Memory
-	u.used += item.Document.Bytes + int64(len(item.Problem)) + itemOverhead
+	u.used += bytes
 	if limit := memory.FileLimit(); u.used > limit {
 		reason := fmt.Sprintf("its documents take more than %d MiB", limit>>20)
 		return &parser.InputError{Reason: reason, Limit: true}
@@ -235,7 +270,6 @@ func (u *upload) keep(ctx context.Context, item parser.Item) error {
 		u.reserved += n
 		u.releases = append(u.releases, release)
 	}
-	u.items = append(u.items, item)
 	return nil
 }
 

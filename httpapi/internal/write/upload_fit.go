@@ -41,19 +41,28 @@ func (w modelWindow) fitItems(ctx context.Context, items []parser.Item) ([]parse
 // fitDocument applies fit to all snippets of a document. It leaves the groups and the estimate of bytes as they are,
 // because they decide the steps of the upload, which all releases must agree on.
 func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (err error) {
-	doc.First.Snippets, err = w.fit(ctx, doc.First.Title, doc.First.Snippets)
-	if err != nil {
-		return err
-	}
-	doc.Snippets = len(doc.First.Snippets)
-	for i := range doc.Rest {
-		doc.Rest[i], err = w.fit(ctx, doc.First.Title, doc.Rest[i])
-		if err != nil {
-			return err
+	var lines []int // the parts of a snippet get its line
+	doc.Snippets = 0
+	before := 0 // snippets
+	fit := func(group []wire.SnippetInput) (fitted []wire.SnippetInput) {
+		for i := 0; i < len(group) && err == nil; i++ {
+			var parts []wire.SnippetInput
+			parts, err = w.fit(ctx, doc.First.Title, group[i:i+1])
+			fitted = append(fitted, parts...)
+			if before < len(doc.Lines) {
+				lines = append(lines, slices.Repeat(doc.Lines[before:before+1], len(parts))...)
+			}
+			before++
 		}
-		doc.Snippets += len(doc.Rest[i])
+		doc.Snippets += len(fitted)
+		return fitted
 	}
-	return nil
+	doc.First.Snippets = fit(doc.First.Snippets)
+	for i := range doc.Rest {
+		doc.Rest[i] = fit(doc.Rest[i])
+	}
+	doc.Lines = lines
+	return err
 }
 
 // countParts returns into how many items the importer has divided the snippets of the first one.
@@ -81,6 +90,7 @@ func divideAgain(parts []parser.Item) (divided []parser.Item) {
 		in.ID = importer.PartID(parts[0].Document.First.ID, i+1)
 		in.Snippets = some
 		doc, _ := importer.Item{Doc: in}.Divide() // the parser has checked the other limits, and no snippet has grown
+		doc.Path = parts[0].Document.Path
 		divided = append(divided, parser.Item{Document: doc})
 	}
 	return divided

@@ -1,7 +1,6 @@
 package write
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"slices"
@@ -17,17 +16,13 @@ import (
 // documents have the same kind of ids and the same mark. So another owner's document counts as a row of this file only
 // with proof:
 //
-//   - Its uploaderField names the uploader.
-//   - Or it has no such field, but was written in one batch with a row that the file still has, and that batch wrote
+//   - It records the uploader: see uploaderIn.
+//   - Or it records none, but was written in one batch with a row that the file still has, and that batch wrote
 //     for several owners, which an owner's token can't do. A shared row alone proves nothing, because the numbered rows
 //     of any two files with one name have the same ids. This is for the rows of uploads without the mark, and of
-//     5a00bf7, which doesn't write the field.
+//     5a00bf7, which records no uploader.
 //
-// The uploader's own documents count as rows of this file, unless their uploaderField names somebody else.
-
-// uploaderField is the metadata field that has the uploader as TYPE/ID, or "" for nobody. It accompanies uploadField in
-// rows that name another owner.
-const uploaderField = "_upload_by"
+// The uploader's own documents count as rows of this file, unless they record somebody else.
 
 // batchID identifies the batch that wrote a document, within its shard. A revision alone doesn't: shards count
 // separately, and a change by filter gives one revision to unrelated documents.
@@ -48,7 +43,7 @@ func (b batchOwners) add(batch batchID, owner snippet.Owner) {
 
 func (u *upload) uploader() snippet.Owner { return u.ownerOf(u.file.Owner) }
 
-// uploaderName returns the value of uploaderField.
+// uploaderName returns the uploader as uploaderIn does.
 func (u *upload) uploaderName() string {
 	uploader := u.uploader()
 	if uploader.IsZero() {
@@ -72,16 +67,6 @@ func (u *upload) namesOtherOwners() bool {
 	return false
 }
 
-// mark adds the fields to a document by which later uploads find it.
-func (u *upload) mark(doc *importer.Document) {
-	// A row of an export may bring the uploader of another file along, which must not stay.
-	hasUploader := bytes.Contains(doc.First.Metadata, []byte(`"`+uploaderField+`":`))
-	if u.namesOtherOwner(doc) || hasUploader {
-		importer.SetMetadata(&doc.First, uploaderField, u.uploaderName())
-	}
-	importer.SetMetadata(&doc.First, uploadField, u.file.fullName())
-}
-
 // findEarlierBatches sets u.earlierBatches. Call it before the rows are stored, which gives them new revisions.
 func (u *upload) findEarlierBatches(ctx context.Context) error {
 	// If the request names no owner, the file's earlier version may have named some, even if this one doesn't.
@@ -89,15 +74,8 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 	if !mayFindOthers {
 		return nil
 	}
-	var rows []*importer.Document
-	for i := range u.items {
-		doc := &u.items[i].Document
-		if u.usesMark() || !u.hasOwnID(doc) {
-			rows = append(rows, doc)
-		}
-	}
 	u.earlierBatches = batchOwners{}
-	for some := range slices.Chunk(rows, FileBatchDocuments) {
+	for some := range slices.Chunk(u.readable(), FileBatchDocuments) {
 		if err := u.readVersions(ctx, some, u.addEarlierBatch); err != nil {
 			return err
 		}
@@ -107,10 +85,11 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 
 // addEarlierBatch records the batches that wrote the stored version of a row, if that came from a file with this name.
 func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) error {
-	isFromFile := !u.hasOwnID(doc) || u.file.isMarkIn(stored.Metadata)
+	header := headerOf(stored.Document)
+	isFromFile := !u.hasOwnID(doc) || u.source.IsFile(new(loader.OriginOf(header)), u.file.Name)
 	last := batchID{stored.CreatedMs, stored.Revision}
-	// If a batch has written uploaderField, its rows without the field are their owner's own.
-	_, hasUploader := uploaderIn(stored.Metadata)
+	// If a batch has recorded an uploader, its rows without one are their owner's own.
+	_, hasUploader := uploaderIn(header)
 	if !isFromFile || hasUploader || u.earlierBatches[last][stored.Owner] {
 		return nil
 	}
@@ -129,7 +108,7 @@ func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) 
 	return err
 }
 
-// isFromUploader reports whether a document that came from a file with the upload's name, and has no uploaderField, is
+// isFromUploader reports whether a document that came from a file with the upload's name, and records no uploader, is
 // known to belong to the uploader's file. If only its batch can show that, it is left to addFromSharedBatches.
 func (f *staleFinder) isFromUploader(key string, doc *wire.Document) bool {
 	u := f.u
@@ -155,15 +134,13 @@ func (f *staleFinder) addFromSharedBatches() {
 	}
 }
 
-// uploaderIn returns the value of uploaderField, if the metadata has it.
-func uploaderIn(metadata []byte) (name string, ok bool) {
-	name, ok = metadataField(metadata, uploaderField).(string)
-	return name, ok
-}
-
-// metadataField returns the value of a field, or nil.
-func metadataField(metadata []byte, name string) any {
+// uploaderIn returns the uploader as TYPE/ID, or "" for nobody, if a document records one.
+func uploaderIn(doc *wire.Document) (name string, ok bool) {
+	if from := loader.OriginOf(doc); from.NamedOwner || from.Owner != "" {
+		return from.Owner, true
+	}
 	var fields map[string]any
-	_ = json.Unmarshal(metadata, &fields) // without metadata, it stays empty
-	return fields[name]
+	_ = json.Unmarshal(doc.Metadata, &fields) // without metadata, it stays empty
+	name, ok = fields[loader.UploaderField].(string)
+	return name, ok
 }

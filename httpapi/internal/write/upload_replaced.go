@@ -10,11 +10,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// findReplaced sets u.result.Replaced if the file is going to replace another text. Only the client can know whether
-// that is an earlier version, or another file with the same name or with records of the same ids.
+// findReplaced sets u.result.Replaced if the file is going to replace another text.
 func (u *upload) findReplaced(ctx context.Context) error {
 	sameText := func(old snippet.Snippet, now wire.SnippetInput) bool { return old.Content == now.Content }
-	sample := u.sample(func(*importer.Document) bool { return true })
+	sample := u.readable()
+	sample = sample[:min(len(sample), FileBatchDocuments)] // they stand for a file with many
 	return u.readVersions(ctx, sample, func(doc *importer.Document, stored storedDocument) error {
 		// The stored texts may be far larger than the file, so they are read only while no difference is known.
 		if u.result.Replaced || stored.SnippetCount != doc.Snippets {
@@ -25,16 +25,6 @@ func (u *upload) findReplaced(ctx context.Context) error {
 		u.result.Replaced = !slices.EqualFunc(old, doc.Whole().Snippets, sameText)
 		return err
 	})
-}
-
-// sample returns the first readable documents for which wanted is true. They stand for a file with many.
-func (u *upload) sample(wanted func(*importer.Document) bool) (docs []*importer.Document) {
-	for i := 0; i < len(u.items) && len(docs) < FileBatchDocuments; i++ {
-		if item := &u.items[i]; item.Problem == "" && wanted(&item.Document) {
-			docs = append(docs, &item.Document)
-		}
-	}
-	return docs
 }
 
 // readVersions calls use for each of the documents that is stored with the same id and owner.

@@ -19,22 +19,11 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A document is stale if it came from an earlier file of the same name, and the uploaded file no longer has it. Two
-// things tell where a document came from: an id that the importer has made of the file's name, and a mark in its
-// metadata. Only an upload with File.Sync begins to write the mark, because other clients expect the metadata of their
-// file. Later uploads of the file keep it.
+// A document is stale if it came from an earlier version of the file, and the uploaded one no longer has it. Two things
+// tell where a document came from: an id that the importer has made of the file's name, and its loader.Origin. Stale
+// documents with such ids are always deleted. The others need File.Sync, because monthly files may share a name.
 //
-// Neither tells who has uploaded the earlier file, which matters for other owners' documents: see upload_owners.go.
-// Package loader says why snipctl import finds its stale rows in another way.
-
-// uploadField is the metadata field with the mark: File.IDPrefix and File.Name.
-const uploadField = "_upload"
-
-func (f *File) fullName() string { return f.IDPrefix + f.Name }
-
-func (f *File) isMarkIn(metadata []byte) bool {
-	return metadataField(metadata, uploadField) == f.fullName()
-}
+// Documents of other owners need more proof: see upload_owners.go.
 
 // hasOwnID reports whether a document's id is not made of the file's name.
 func (u *upload) hasOwnID(doc *importer.Document) bool {
@@ -42,33 +31,19 @@ func (u *upload) hasOwnID(doc *importer.Document) bool {
 	return name == ""
 }
 
-// usesMark reports whether the upload writes the mark, and finds stale documents by it. Call findMark first.
-func (u *upload) usesMark() bool { return u.file.Sync || u.marked }
-
-// findMark sets u.ownIDs and u.marked, from the stored versions of the first documents that have ids of their own.
-func (u *upload) findMark(ctx context.Context) error {
-	sample := u.sample(u.hasOwnID)
-	u.ownIDs = len(sample) > 0
-	return u.readVersions(ctx, sample, func(_ *importer.Document, stored storedDocument) error {
-		if u.file.isMarkIn(stored.Metadata) {
-			u.marked = true
-		}
-		return nil
-	})
-}
-
-// handleStale counts the stale documents, and deletes them if File.Sync says so. It follows the storing, so that a
-// record whose id has changed is never missing.
+// handleStale counts and deletes the stale documents. It follows the storing, so that a record whose id has changed is
+// never missing.
 func (u *upload) handleStale(ctx context.Context) error {
-	if u.ownIDs && u.replaced && !u.marked {
-		u.note("documents with the same ids were replaced. If they came from an earlier version of this file, others "+
-			"of it may be left: those with ids of their own can only be counted and deleted if they were uploaded "+
-			"with %s=true", wire.ParamSync)
-	}
 	found, err := u.findStale(ctx)
+	var obsolete []loader.Stored
+	for _, doc := range found.stale {
+		if u.file.Sync || !found.needsSync[doc.Key] {
+			obsolete = append(obsolete, doc)
+		}
+	}
 	deleted := 0
-	if err == nil && u.file.Sync && u.result.Failed == 0 {
-		deleted, err = u.deleteUnchanged(ctx, found.stale, found.owner)
+	if err == nil && u.result.Failed == 0 {
+		deleted, err = u.deleteUnchanged(ctx, obsolete, found.owner)
 	}
 	u.result.Deleted += deleted
 	u.result.Stale = len(found.stale) - deleted
@@ -78,14 +53,14 @@ func (u *upload) handleStale(ctx context.Context) error {
 			found.unproven, wire.ParamSync)
 	}
 	switch {
-	case err != nil && u.file.Sync:
+	case err != nil && (u.file.Sync || u.replacesEarlier || len(obsolete) > 0):
 		return &contract.OutcomeUnknownError{Cause: err, Detail: fmt.Sprintf(
 			"the file is stored, but documents of an earlier file with its name may be left, because: %s. "+
 				"Repeat the request", apierr.Translate(err).Detail)}
 	case err != nil: // all that was asked for is done
 		u.note("documents of an earlier file with this name may be left; they could not be counted")
 	case u.result.Stale == 0:
-	case !u.file.Sync:
+	case len(obsolete) < len(found.stale):
 		u.note("documents of an earlier file with this name are left: %d; upload with %s=true to delete them",
 			u.result.Stale, wire.ParamSync)
 	case u.result.Failed > 0:
@@ -111,6 +86,8 @@ type staleFinder struct {
 	seen   map[string]bool
 
 	stale []loader.Stored
+	// needsSync has the keys of those that only File.Sync deletes.
+	needsSync map[string]bool
 	// owner is the uploader while only the uploader's documents can be stale. Otherwise it is zero.
 	owner snippet.Owner
 	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
@@ -122,12 +99,13 @@ type staleFinder struct {
 // findStale returns a finder with the stale documents. After an error, it may have only some.
 func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	f := &staleFinder{
-		u:       u,
-		owner:   u.uploader(),
-		beganMs: cmp.Or(u.firstWriteMs, u.o.w.opts.Now().UnixMilli()),
-		inFile:  make(map[snippet.Key]bool, len(u.items)),
-		seen:    map[string]bool{},
-		byBatch: map[batchID][]loader.Stored{},
+		u:         u,
+		owner:     u.uploader(),
+		beganMs:   cmp.Or(u.firstWriteMs, u.o.w.opts.Now().UnixMilli()),
+		inFile:    make(map[snippet.Key]bool, len(u.items)),
+		seen:      map[string]bool{},
+		needsSync: map[string]bool{},
+		byBatch:   map[batchID][]loader.Stored{},
 	}
 	rowPrefix := "" // how the ids of the file's numbered rows begin, if it has any
 	for i := range u.items {
@@ -146,7 +124,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	if err == nil && rowPrefix != "" {
 		err = f.findNumberedRows(ctx, rowPrefix)
 	}
-	if err == nil && u.usesMark() {
+	if err == nil && (u.file.Sync || u.ownIDs || !importer.IsOneDocument(u.file.Name)) {
 		err = f.findMarked(ctx)
 	}
 	f.addFromSharedBatches()
@@ -169,10 +147,12 @@ func (f *staleFinder) findNumberedRows(ctx context.Context, prefix string) error
 }
 
 func (f *staleFinder) findMarked(ctx context.Context) error {
-	marked, _ := json.Marshal(map[string]string{uploadField: f.u.file.fullName()}) // strings always encode
-	filter, err := snippet.ParseFilter(wire.ParamName, marked)
+	filter, err := filterOf(map[string]any{"$or": []map[string]string{
+		{loader.OriginField + ".file": f.u.source.FileOrigin(f.u.file.Name).File},
+		{loader.UploadField: f.u.file.IDPrefix + f.u.file.Name},
+	}})
 	if err != nil {
-		return &contract.NotAppliedError{Cause: err}
+		return err
 	}
 	return f.each(ctx, snippet.ListQuery{Filter: filter}, func(d *snippet.Document) bool {
 		f.add(d)
@@ -180,15 +160,29 @@ func (f *staleFinder) findMarked(ctx context.Context) error {
 	})
 }
 
-// each visits the documents of a query in the order of their ids, until visit returns false.
+func filterOf(conditions map[string]any) (*snippet.Filter, error) {
+	encoded, _ := json.Marshal(conditions) // strings always encode
+	filter, err := snippet.ParseFilter(wire.ParamName, encoded)
+	if err != nil {
+		return nil, &contract.NotAppliedError{Cause: err}
+	}
+	return filter, nil
+}
+
+// each is upload.each for the documents that may be stale.
 func (f *staleFinder) each(ctx context.Context, q snippet.ListQuery, visit func(*snippet.Document) bool) error {
-	q.Order = snippet.ByID
 	if !f.u.namesOtherOwners() { // thousands of owners may have a file with this name
 		q.Owner = f.u.uploader()
 	}
 	q.NowMs = f.beganMs
-	q.Limit = 1 // most files have no stale documents, so the first page only has to show that
-	return f.u.view(ctx, func(v query.View, coll *snippet.Collection) error {
+	return f.u.each(ctx, q, visit)
+}
+
+// each visits the documents of a query in the order of their ids, until visit returns false.
+func (u *upload) each(ctx context.Context, q snippet.ListQuery, visit func(*snippet.Document) bool) error {
+	q.Order = snippet.ByID
+	q.Limit = 2 // most files have one document and no stale ones, so the first page only has to show that
+	return u.view(ctx, func(v query.View, coll *snippet.Collection) error {
 		for {
 			page, err := v.Documents(ctx, coll.ID, q)
 			if err != nil {
@@ -210,7 +204,16 @@ func (f *staleFinder) each(ctx context.Context, q snippet.ListQuery, visit func(
 }
 
 func (f *staleFinder) add(d *snippet.Document) {
-	if key := string(d.Key()); f.isStale(key, headerOf(d)) {
+	key, doc := string(d.Key()), headerOf(d)
+	if f.seen[key] {
+		return
+	}
+	// A client may have given its own document an id like faq.csv:9. It has no mark then, unlike the file's rows.
+	mayBeClients := !f.u.replacesUnmarked && loader.OriginOf(doc).File == ""
+	if mayBeClients || !f.u.source.IsNamedAfter(doc.ID, f.u.file.Name) {
+		f.needsSync[key] = true
+	}
+	if f.isStale(key, doc) {
 		f.stale = append(f.stale, loader.Stored{Key: key, Revision: d.Revision})
 	}
 }
@@ -226,14 +229,14 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 	inFile := f.inFile[snippet.KeyOf(doc.ID, owner)] || f.inFile[snippet.Key(key)]
 	// A replay of this upload must not undo a later one.
 	ofLaterUpload := doc.UpdatedAt.UnixMilli() > f.beganMs
-	if inFile || ofLaterUpload || f.seen[key] {
+	if inFile || ofLaterUpload || f.seen[key] || !f.u.mayBeEarlierVersion(doc) {
 		return false
 	}
 	f.seen[key] = true
 	if owner != f.owner {
 		f.owner = snippet.Owner{}
 	}
-	if name, ok := uploaderIn(doc.Metadata); ok {
+	if name, ok := uploaderIn(doc); ok {
 		return name == f.u.uploaderName()
 	}
 	if !f.isFromUploader(key, doc) {

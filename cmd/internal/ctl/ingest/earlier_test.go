@@ -18,7 +18,7 @@ func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
 		"Ana: pays":                     false,
 	} {
 		item := &importer.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
-		if got := new(folderSync).isEarlierImport(stored, item); got != want {
+		if got := (&folderSync{placer: &placer{}}).isEarlierImport(stored, item); got != want {
 			t.Errorf("%q: got %v", text, got)
 		}
 	}
@@ -29,7 +29,8 @@ func TestARowIsRecognisedWithItsUnparsedVector(t *testing.T) {
 	stored.Snippets = []wire.Snippet{{Content: "Ana: pays late\n\nTown: Leeds"}}
 	for text, want := range map[string]bool{"pays late": true, "pays": false} {
 		doc := wire.DocumentInput{ID: "7", Snippets: []wire.SnippetInput{{Content: text}}}
-		if got := new(folderSync).isEarlierImport(stored, &importer.Item{File: "f.csv", Doc: doc}); got != want {
+		item := &importer.Item{File: "f.csv", Doc: doc}
+		if got := (&folderSync{placer: &placer{}}).isEarlierImport(stored, item); got != want {
 			t.Errorf("%q: got %v", text, got)
 		}
 	}

@@ -9,8 +9,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
@@ -27,41 +25,15 @@ func parents(file string) iter.Seq[string] {
 	}
 }
 
-// prefixOf returns how the paths of the files in a folder begin.
-func prefixOf(dir string) string {
-	if dir == "." {
-		return ""
-	}
-	return dir + "/"
-}
-
-// filesIn returns the names of the files below a folder.
-func (s *folderSync) filesIn(dir string) []string {
-	begin, _ := slices.BinarySearch(s.names, prefixOf(dir))
-	end := begin
-	for end < len(s.names) && strings.HasPrefix(s.names[end], prefixOf(dir)) {
-		end++
-	}
-	return s.names[begin:end]
-}
-
-// isEmpty reports whether the listing has no file below dir.
-func (s *folderSync) isEmpty(dir string) bool { return len(s.filesIn(dir)) == 0 }
-
-func (s *folderSync) isFolder(dir string) bool {
-	info, err := os.Stat(filepath.Join(s.origin.Folder, dir))
-	return err == nil && info.IsDir()
-}
-
 // mayExist reports whether a file that the listing lacks may be there all the same: it is ignored, or a folder above it
 // is a link or can't be read.
 func (s *folderSync) mayExist(file string) bool {
-	info, err := os.Lstat(filepath.Join(s.origin.Folder, file))
+	info, err := os.Lstat(filepath.Join(s.folder, file))
 	if err == nil {
 		return !info.IsDir()
 	}
 	for dir := range parents(file) {
-		info, err := os.Lstat(filepath.Join(s.origin.Folder, dir))
+		info, err := os.Lstat(filepath.Join(s.folder, dir))
 		if dir != "." && err == nil && info.Mode()&fs.ModeSymlink != 0 {
 			return true
 		}
@@ -70,90 +42,58 @@ func (s *folderSync) mayExist(file string) bool {
 	return !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
 }
 
-// findRenamed sets s.renamed, unless it is known. It reads the files that have no documents yet.
-func (s *folderSync) findRenamed(ctx context.Context) error {
-	if s.renamed != nil {
-		return nil
-	}
-	s.renamed = map[*storedDocument]string{}
-	renames := s.newRenames()
-	isNew := func(file string) bool { return len(s.byFile[file]) == 0 }
-	return s.readAhead(ctx, isNew, func(item *importer.Item) error {
-		// A table that is saved under a new name has the ids of its rows, whatever their texts are now.
-		key, _ := s.keys(item)
-		if doc := s.own[key]; doc != nil && s.isGone(doc) && path.Dir(doc.File) == path.Dir(item.File) {
-			s.renamed[doc] = item.File
-			return nil
-		}
-		doc, err := renames.former(ctx, item)
-		if doc != nil {
-			s.renamed[doc] = item.File
-		}
-		return err
-	})
-}
-
-// findUnchanged returns the files that still have one of these documents as it is stored.
-func (s *folderSync) findUnchanged(ctx context.Context, docs []*storedDocument) (map[string]bool, error) {
-	stored := map[string]map[string]bool{} // the hashes, by file
-	for _, doc := range docs {
-		if stored[doc.File] == nil {
-			stored[doc.File] = map[string]bool{}
-		}
-		stored[doc.File][doc.Hash] = true
-	}
-	unchanged := map[string]bool{}
-	toRead := map[string]bool{} // tables, JSON and plain text have a hash for each document, and none for the file
-	for file := range stored {
-		hashes := s.hashes(s.files[file])
-		unchanged[file] = slices.ContainsFunc(hashes, func(hash string) bool { return stored[file][hash] })
-		if len(hashes) == 0 {
-			toRead[file] = true
-		}
-	}
-	if len(toRead) == 0 {
-		return unchanged, nil
-	}
-	err := s.readAhead(ctx, func(file string) bool { return toRead[file] }, func(item *importer.Item) error {
-		if stored[item.File][s.origin.of(item).Hash] {
-			unchanged[item.File] = true
-		}
-		return nil
-	})
-	return unchanged, err
-}
-
-// readAhead calls use for the documents of some files, before the run reads them to write them. It leaves errors in
-// the files to the run, which reports them.
-func (s *folderSync) readAhead(
-	ctx context.Context, wanted func(file string) bool, use func(*importer.Item) error,
-) error {
+// findRenamed returns the documents whose texts are in new files now. It reads those files ahead of the run, and leaves
+// their errors to the run, which reports them.
+func (s *folderSync) findRenamed(ctx context.Context) (map[*storedDocument]bool, error) {
 	options := s.options
-	options.Previous = onlyFiles{s, wanted}
-	source, err := importer.Open(s.origin.Folder, options)
+	options.Previous = onlyFiles{s, func(file string) bool { return len(s.byFile[file]) == 0 }}
+	source, err := s.job.Open(options)
 	if err != nil {
-		return err
+		return nil, err
 	}
+	renamed := map[*storedDocument]bool{}
+	renames := s.newRenames()
 	for item := range source.Items {
 		if ctx.Err() != nil {
-			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		}
 		if item.Err != nil {
 			continue
 		}
-		if err := use(&item); err != nil {
-			return err
+		doc, err := renames.former(ctx, &item)
+		if err != nil {
+			return nil, err
 		}
+		renamed[doc] = true
 	}
-	return nil
+	return renamed, nil
 }
 
 // onlyFiles is an importer.Previous that makes the importer skip all other files, by calling them unchanged.
 type onlyFiles struct {
-	*folderSync
-	wanted func(file string) bool
+	previous importer.Previous // may be nil
+	wanted   func(file string) bool
 }
 
 func (p onlyFiles) Unchanged(file string, _ func() string) ([]string, bool) {
 	return nil, !p.wanted(file)
+}
+
+func (p onlyFiles) FileOf(key string) string {
+	if p.previous == nil {
+		return ""
+	}
+	return p.previous.FileOf(key)
+}
+
+// hashes returns all that an earlier import may have stored as the hash of a file. The hash covers the window, and an
+// import that couldn't read the collection's settings has assumed usualWindow.
+func (s *folderSync) hashes(file importer.File) []string {
+	hashes := s.options.Hashes(file)
+	if s.options.Window == 0 {
+		assumed := s.options
+		assumed.Window = usualWindow
+		hashes = append(hashes, assumed.Hashes(file)...)
+	}
+	return hashes
 }

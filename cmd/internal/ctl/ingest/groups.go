@@ -136,7 +136,7 @@ func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]in
 	gaining := map[string]int{}
 	losing := map[string]int{}
 	for i := range items {
-		hash := textHash(textsOf(&items[i].Doc))
+		hash := loader.TextHash(loader.TextsOf(&items[i].Doc))
 		if replaced[i] != nil && replaced[i].text.hash == hash {
 			continue
 		}

@@ -2,6 +2,7 @@ package ingest
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,6 +25,11 @@ type Job struct {
 	Godoc      string // the directory of Go packages
 	Internal   bool   // with Godoc: include internal packages
 	Options    importer.Options
+	// Source names the source in place of the folder's path. Replace is as in loader.Source.
+	Source  string
+	Replace bool
+	// Metadata has fields that replace those of the same names in each document.
+	Metadata map[string]json.RawMessage
 	// HasWindow is set if Options.Window is given. Otherwise the window comes from the collection's model.
 	HasWindow bool
 	// Embedder, IDs and Metric are settings for the collection; "" leaves one as it is.
@@ -46,6 +52,8 @@ type Job struct {
 	// hasEmbedder is true if the collection exists and has an embedder. mayGetEmbedder is true if the collection is
 	// missing, and the cluster may have a default embedder for it. collectionOptions sets both.
 	hasEmbedder, mayGetEmbedder bool
+	// ownersToken is set by collectionOptions if the token is for one owner.
+	ownersToken bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
 	// comparesModels is set by collectionOptions if the import must check an embedder's vectors: see oldvectors.go.
@@ -85,6 +93,33 @@ func (j *Job) Configure(ctx context.Context) error {
 
 // Open opens the source that the arguments name.
 func (j *Job) Open(o importer.Options) (importer.Source, error) {
+	source, err := j.open(o)
+	if err != nil || len(j.Metadata) == 0 {
+		return source, err
+	}
+	items, overlay := source.Items, loader.NewOverlay(j.Metadata)
+	source.Items = func(yield func(importer.Item) bool) {
+		for item := range items {
+			overlay.Apply(&item.Doc)
+			item.Hash = j.withMetadata(item.Hash)
+			if !yield(item) {
+				return
+			}
+		}
+	}
+	return source, nil
+}
+
+// withMetadata extends the hash of a file, so that a sync writes the file again when j.Metadata changes.
+func (j *Job) withMetadata(hash string) string {
+	if hash == "" || len(j.Metadata) == 0 {
+		return hash
+	}
+	encoded, _ := json.Marshal(j.Metadata) // it has been decoded from JSON
+	return hash + loader.ShortHash(string(encoded), 6)
+}
+
+func (j *Job) open(o importer.Options) (importer.Source, error) {
 	switch j.Name {
 	case "":
 		return importer.Godoc(j.Godoc, o, j.Internal)
@@ -115,26 +150,18 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+	if j.canReadTwice() {
+		return j.importNamed(ctx, o)
+	}
 	source, err := j.Open(o)
 	if err != nil {
 		return nil, err
-	}
-	if j.isFolder() { // the mark lets a later --sync know the documents
-		from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
-		if err != nil {
-			return nil, err
-		}
-		source.Items = from.mark(source.Items)
 	}
 	r := j.newRun(source, o)
 	if j.OnlyMissing {
 		return &r.report, j.writeMissing(ctx, r)
 	}
-	err = j.write(ctx, r)
-	if err == nil {
-		err = r.deleteContinuations(ctx, true)
-	}
-	return &r.report, err
+	return &r.report, j.write(ctx, r)
 }
 
 // Sync makes the collection equal to the folder. The report is nil if it hasn't begun.
@@ -157,21 +184,21 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err != nil {
 		return nil, err
 	}
-	from, err := newOrigin(j.Name, o.Prefix, j.Options.Owner)
+	p, err := j.newPlacer(ctx, o, true)
 	if err != nil {
 		return nil, err
 	}
-	s := newFolderSync(j.collection(o), from, o, files)
+	s := newFolderSync(p, files)
 	s.untouched = untouched
 	s.force = j.Force
 	if err := s.prepare(ctx, j.DryRun); err != nil {
-		return nil, fmt.Errorf("nothing is imported: %w", err)
+		return nil, err
 	}
 	if j.hasEmbedder {
 		o.EmbeddedFiles = s.embeddedFiles()
-		s.options = o
 	}
 	o.Previous = s
+	s.options = o
 	source, err := j.Open(o)
 	if err != nil {
 		return nil, err
@@ -190,7 +217,7 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	if err == nil && j.DryRun {
 		fmt.Fprintln(j.Stderr, "nothing is changed; this is what --sync would do")
 	} else if err == nil {
-		err = r.deleteContinuations(ctx, false)
+		err = errors.Join(r.deleteContinuations(ctx, s.source), s.deleteTakenRows(ctx, r))
 	}
 	report := &r.report
 	maps.Copy(report.Notes, s.notes)
@@ -231,6 +258,7 @@ const usualWindow = 256
 func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
 	o := j.Options
 	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
+	j.ownersToken = ownersToken
 	// A token for one owner needn't name the owner.
 	o.IDsPerOwner = err == nil && !ownersToken && settings.IDs == wire.IDsPerOwner
 	if err == nil {

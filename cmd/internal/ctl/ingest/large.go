@@ -38,11 +38,13 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 }
 
 // deleteContinuations deletes the continuation documents that are left over from longer, earlier versions of the texts
-// that were written. They are part of a replaced version, so they are deleted even without --sync. If withOrigin is
-// false, documents that record an origin are spared. A sync passes false, because it decides about those itself.
-func (r *importRun) deleteContinuations(ctx context.Context, withOrigin bool) error {
+// that were written. They are part of a replaced version, so they are deleted even without --sync. A sync decides about
+// those of its source itself.
+func (r *importRun) deleteContinuations(ctx context.Context, source *loader.Source) error {
 	mayDelete := func(_ string, doc *wire.Document) bool {
-		return !isOffLimits(&r.options, doc) && (withOrigin || originOf(doc).Source == "")
+		folder := loader.OriginOf(doc).Folder
+		isEarlierVersion := folder == "" || source.Is(folder) && !source.Sync || !source.Is(folder) && source.Replace
+		return !isOffLimits(&r.options, doc) && isEarlierVersion
 	}
 	stale, err := r.loader.StaleParts(ctx, r.report.failedFiles, mayDelete)
 	if err != nil {

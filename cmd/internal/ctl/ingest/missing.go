@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -16,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -179,6 +181,10 @@ func (w *missingWriter) compare(ctx context.Context, group []sentDocument) (miss
 		// What an interrupted import has left of a document counts as missing: see append.go.
 		isIncomplete := bytes.Contains(stored.Metadata, []byte(incompleteField)) &&
 			newAppender(w.importRun, doc).isIncomplete(stored)
+		if !byKey[key].Exported { // where a text was imported from is no difference
+			doc.Metadata = withoutOrigin(doc.Metadata)
+			stored.Metadata = withoutOrigin(stored.Metadata)
+		}
 		if !isIncomplete {
 			found[key] = differences(doc, stored)
 		}
@@ -250,6 +256,15 @@ func differences(in wire.DocumentInput, stored *wire.Document) (parts []string) 
 		parts = append(parts, "expiry")
 	}
 	return parts
+}
+
+func withoutOrigin(metadata json.RawMessage) json.RawMessage {
+	fields := loader.FieldsOf(metadata)
+	if len(fields) == 0 {
+		return nil
+	}
+	encoded, _ := json.Marshal(fields) // they have just been decoded
+	return encoded
 }
 
 // canonicalMetadata returns metadata as a node stores it. Invalid metadata stays as it is.

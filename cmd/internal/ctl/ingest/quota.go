@@ -133,12 +133,11 @@ func (s *folderSync) readQuota(ctx context.Context) error {
 	if s.quota != nil {
 		return nil
 	}
-	quota, ownersToken, err := s.Quota(ctx)
+	quota, _, err := s.Quota(ctx)
 	if err != nil {
 		return err
 	}
 	s.quota = &quota
-	s.ownersToken = ownersToken
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -125,11 +126,6 @@ func (s *folderSync) stale(r *importRun) (docs []*storedDocument) {
 			docs = append(docs, doc)
 		}
 	}
-	// If no file has produced a document, treat the folder as empty, even if the listing had files.
-	if !s.force && len(s.read) == 0 && len(docs) > maxVanished {
-		s.keep(len(docs), fmt.Sprintf(emptyReason, s.origin.Folder, len(docs)))
-		return nil
-	}
 	return docs
 }
 
@@ -142,12 +138,8 @@ func (s *folderSync) whyHeldBack(doc *storedDocument, passedOver map[string]int)
 		return `second copies, whose ids have a suffix after "~", stay because metadata was added to them`
 	case doc.successor != "":
 		return "" // another document has its text
-	case !s.read[doc.File] && s.isSkipped(doc, passedOver):
-		return "documents stay whose files may exist, but are ignored, passed over or behind a link"
-	case s.manyEmptied && s.isEmptied(doc):
-		return doc.File + " is empty; in case it wasn't written in full, its documents stay"
-	case s.incomplete && !s.isGone(doc) && !s.wasSeenHere(doc):
-		return "documents stay whose files have become shorter, and may not have been copied in full"
+	case !s.read[doc.File] && !s.isGone(doc) && s.isSkipped(doc, passedOver):
+		return "documents stay whose files are passed over"
 	}
 	return ""
 }
@@ -161,12 +153,9 @@ func (s *folderSync) isSecondCopy(doc *storedDocument) bool {
 	return first != nil && first.wanted && first.File == doc.File
 }
 
-// isSkipped reports whether the file of a document has given no items, although it is not known to be gone or empty.
+// isSkipped reports whether a listed file has given no items, although it is not known to be empty.
 func (s *folderSync) isSkipped(doc *storedDocument, passedOver map[string]int) bool {
-	if s.isGone(doc) {
-		return s.mayExist(doc.File)
-	}
-	_, err := os.Lstat(filepath.Join(s.origin.Folder, doc.File))
+	_, err := os.Lstat(filepath.Join(s.folder, doc.File))
 	if errors.Is(err, fs.ErrNotExist) {
 		return true // the file vanished after the listing; the next run checks for an unmounted drive
 	}
@@ -223,7 +212,7 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 		var texts []string
 		for _, r := range refusals {
 			whole := r.Whole()
-			texts = append(texts, textsOf(&whole)...)
+			texts = append(texts, loader.TextsOf(&whole)...)
 		}
 		for _, doc := range slices.Concat(similar.in(texts), byName[path.Base(file)]) {
 			doc.waitsFor[file] = true
@@ -271,7 +260,7 @@ func namesOf(file string) []string {
 
 // head returns the first bytes of a file, as far as they can be read.
 func (s *folderSync) head(file string) string {
-	f, err := os.Open(filepath.Join(s.origin.Folder, file))
+	f, err := os.Open(filepath.Join(s.folder, file))
 	if err != nil {
 		return ""
 	}

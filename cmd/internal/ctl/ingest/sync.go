@@ -1,7 +1,6 @@
 package ingest
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,30 +15,22 @@ import (
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
-
-// lookupBytes and lookupDocuments bound a batch of items whose ids are looked up together.
-const lookupBytes = 8 << 20
 
 // folderSync is one run of import --sync. It compares the folder with the documents that came from it.
 type folderSync struct {
-	collection
-	origin  origin
-	options importer.Options
-	force   bool                     // hold nothing back
-	files   map[string]importer.File // the folder's, by name
-	names   []string                 // of files, sorted
+	*placer
+	force bool                     // hold nothing back
+	files map[string]importer.File // the folder's, by name
 	// untouched has the files that are known not to have changed since the last run.
 	untouched map[string]bool
 
-	// own has the folder's documents by key, except for those in held, which are neither deleted nor replaced.
-	own, held map[string]*storedDocument
-	byFile    map[string][]*storedDocument // of own
-	patched   map[string]bool              // the files of own with added metadata
-	renames   *renames
-	renamed   map[*storedDocument]string // the new files of documents; nil until findRenamed has looked for them
-	versions  map[string]*version        // by the key that their ids have without a suffix; nil before the first change
+	// own has the folder's documents by key, except for those that are held back.
+	own      map[string]*storedDocument
+	byFile   map[string][]*storedDocument // of own
+	patched  map[string]bool              // the files of own with added metadata
+	renames  *renames
+	versions map[string]*version // by the key that their ids have without a suffix; nil before the first change
 
 	read         map[string]bool       // files that have given an item
 	failed       map[string]bool       // files that could not be read in full; their documents stay
@@ -47,17 +38,14 @@ type folderSync struct {
 	groups       map[string]string     // a union-find forest of files: see groupOf
 	refusedBytes int64                 // above maxHeldBytes, refused no longer has the texts
 	heldBack     int                   // documents that only force deletes
-	incomplete   bool                  // holdBackInCopy has held documents back
-	manyEmptied  bool                  // empty files and folders have more than maxVanished documents together
 	notes        map[string]int
 
-	quota       *wire.Quota // nil until readQuota has read it
-	ownersToken bool        // all documents have the token's owner, whether they name it or not
+	quota *wire.Quota // nil until readQuota has read it
 }
 
 // storedDocument is a document of the collection that came from a folder.
 type storedDocument struct {
-	origin
+	loader.Origin
 	key      string
 	owner    *wire.Owner
 	updated  time.Time
@@ -65,9 +53,7 @@ type storedDocument struct {
 	added    map[string]json.RawMessage // the metadata that is not from the file
 	text     storedText
 
-	lastPath string // where its folder was last seen
-	moved    bool   // the folder has moved away from lastPath
-	holdFor  string // the value that this run stores in origin.Held
+	needsName bool // it doesn't record the name of the source yet
 
 	wanted    bool            // the folder still has it
 	followed  bool            // it is the former version of a document: see matchVersions
@@ -75,42 +61,42 @@ type storedDocument struct {
 	waitsFor  map[string]bool // the files that replace it, and are not stored
 }
 
-func newFolderSync(c collection, from origin, o importer.Options, files []importer.File) *folderSync {
+func newFolderSync(p *placer, files []importer.File) *folderSync {
 	s := &folderSync{
-		collection: c, origin: from, options: o, files: map[string]importer.File{},
-		held: map[string]*storedDocument{}, read: map[string]bool{},
+		placer: p, files: map[string]importer.File{},
+		read:   map[string]bool{},
 		failed: map[string]bool{}, refused: map[string][]*refusal{}, groups: map[string]string{},
 		notes: map[string]int{},
 	}
 	for _, file := range files {
 		s.files[file.Path] = file
-		s.names = append(s.names, file.Path)
 	}
 	return s
 }
 
-// prepare finds the folder's documents. Unless it is a dry run, it records in them what has become of the folder.
+// prepare finds the folder's documents.
 func (s *folderSync) prepare(ctx context.Context, dryRun bool) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
-	if !s.force {
-		if err := s.holdBack(ctx); err != nil {
-			return err
+	// Earlier imports may have chosen several IDs. Keep the one that ends the ids of documents.
+	for _, doc := range s.sorted() {
+		if s.source.ID == "" || doc.IsTracked() && strings.Contains(doc.key, "~"+doc.Source) {
+			s.source.ID = doc.Source
 		}
 	}
-	// Each import without --sync has chosen a new source. The smallest one is the same in every run, and so are the
-	// suffixes of ids, which are made of it.
-	source := ""
-	for _, doc := range s.own {
-		source = min(cmp.Or(source, doc.Source), doc.Source)
+	if !dryRun {
+		if err := s.recordName(ctx); err != nil {
+			return fmt.Errorf("nothing is imported: %w", err)
+		}
 	}
-	s.origin.Source = cmp.Or(source, s.origin.Source)
+	if !s.force {
+		if err := s.holdBack(ctx); err != nil {
+			return fmt.Errorf("nothing is imported: %w", err)
+		}
+	}
 	s.renames = s.newRenames()
-	if dryRun {
-		return nil
-	}
-	return s.recordPaths(ctx)
+	return nil
 }
 
 // sorted returns s.own in the order of the keys.
@@ -153,12 +139,9 @@ func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, 
 	if len(docs) == 0 || slices.ContainsFunc(docs, func(doc *storedDocument) bool { return !doc.complete }) {
 		return nil, false
 	}
-	// The previous run of a watch hasn't compared the file with documents that were held back, or another folder's.
-	isNewHere := func(doc *storedDocument) bool { return wasHeld(doc) || doc.moved }
-	untouched := s.untouched[file] && !slices.ContainsFunc(docs, isNewHere)
-	if !untouched {
+	if !s.untouched[file] {
 		// Only a file that is one document has its hash on record. Others are read, and compared document by document.
-		if len(docs) > 1 || docs[0].Hash != hash() {
+		if len(docs) > 1 || docs[0].Hash != s.job.withMetadata(hash()) {
 			return nil, false
 		}
 	}
@@ -177,25 +160,33 @@ func (s *folderSync) FileOf(key string) string {
 }
 
 // changes gives the items that needn't be written the error importer.ErrUnchanged, and marks the others with their
-// origin. It collects them in batches, so that one request looks up many ids.
+// origin.
 func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
-	return func(yield func(importer.Item) bool) {
-		var waiting []importer.Item
-		size := 0
-		flush := func() bool {
-			if err := s.compareAll(ctx, waiting); err != nil {
-				yield(importer.Item{Number: waiting[0].Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)})
-				return false
-			}
-			for _, item := range waiting {
-				if !yield(item) {
-					return false
-				}
-			}
-			waiting = waiting[:0]
-			size = 0
-			return true
+	s.isSettled = func(item *importer.Item) bool {
+		key, other := s.keys(item)
+		if doc := s.own[key]; doc != nil { // a row may move to another file, unless its own can't be read
+			return doc.File == item.File || !s.failed[doc.File]
 		}
+		return s.own[other] != nil
+	}
+	return s.placed(ctx, s.listed(items), func(item *importer.Item, holder *loader.Holder) error {
+		if item.Err == nil {
+			return s.compare(ctx, item, holder)
+		}
+		s.noteFailure(item)
+		return nil
+	})
+}
+
+func (s *folderSync) noteFailure(item *importer.Item) {
+	if item.Err != nil && !errors.Is(item.Err, importer.ErrUnchanged) && !errors.Is(item.Err, importer.ErrSkip) {
+		s.failed[item.File] = true
+	}
+}
+
+// listed yields the items of the files in s.files, and records which files are read.
+func (s *folderSync) listed(items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
+	return func(yield func(importer.Item) bool) {
 		for item := range items {
 			if _, listed := s.files[item.File]; !listed && !errors.Is(item.Err, importer.ErrInput) {
 				// Skip a file that appeared after the listing. It may be on a drive that was just mounted, and whose
@@ -203,43 +194,21 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 				continue
 			}
 			s.read[item.File] = true
-			waiting = append(waiting, item)
+			s.noteFailure(&item)
 			if errors.Is(item.Err, importer.ErrUnchanged) {
 				for i, doc := range s.byFile[item.File] {
 					doc.wanted = true
-					if i > 0 { // an unchanged file produces one item, but the report counts documents
-						waiting = append(waiting, item)
+					// An unchanged file produces one item, but the report counts documents.
+					if i > 0 && !yield(item) {
+						return
 					}
 				}
 			}
-			size += item.Size()
-			isFull := len(waiting) >= lookupDocuments || size > lookupBytes
-			if isFull && !flush() {
+			if !yield(item) {
 				return
 			}
 		}
-		flush()
 	}
-}
-
-// compareAll prepares items for writing, or gives them the error importer.ErrUnchanged.
-func (s *folderSync) compareAll(ctx context.Context, items []importer.Item) error {
-	others, err := s.otherDocuments(ctx, items)
-	if err != nil {
-		return err
-	}
-	for i := range items {
-		item := &items[i]
-		switch {
-		case item.Err == nil:
-			if err := s.compare(ctx, item, others); err != nil {
-				return err
-			}
-		case !errors.Is(item.Err, importer.ErrUnchanged) && !errors.Is(item.Err, importer.ErrSkip):
-			s.failed[item.File] = true
-		}
-	}
-	return nil
 }
 
 // hasLines reports whether writing doc again would leave the stored lines as they are. The hash of a document, unlike
@@ -248,20 +217,20 @@ func (d *storedDocument) hasLines(lines string, doc wire.DocumentInput) bool {
 	if d.Lines == lines {
 		return true
 	}
-	keepFields(&doc, d.added)
-	return d.Lines == "" && !hasRoomForLines(&doc)
+	loader.KeepFields(&doc, d.added)
+	return d.Lines == "" && !loader.HasRoomForLines(&doc)
 }
 
-// compare is compareAll for one item. others is the result of otherDocuments.
-func (s *folderSync) compare(ctx context.Context, item *importer.Item, others map[string]*wire.Document) error {
-	now := s.origin.of(item)
+// compare prepares an item for writing, or gives it the error importer.ErrUnchanged. holder is as in isTaken.
+func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *loader.Holder) error {
+	now := s.origin(item)
 	plainKey, suffixedKey := s.keys(item)
 	key := plainKey
-	taken, added := s.isTaken(item, others[plainKey])
+	taken, added := s.isTaken(item, holder)
 	if taken {
 		item.Doc.ID = s.otherID(item.Doc.ID)
 		key = suffixedKey
-		s.notes[`the id ends with "~`+s.origin.Source+`", because a document from elsewhere has it`]++
+		s.notes[`the id ends with "~`+s.sourceID()+`", because a document from elsewhere has it`]++
 	}
 	stored := s.own[key]
 	if stored != nil && stored.isUpToDate(now, item.Doc) {
@@ -289,40 +258,37 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, others ma
 		stored.wanted = true
 	}
 	s.keepAdded(item, s.versions[plainKey], stored)
-	keepFields(&item.Doc, added)
-	now.addTo(&item.Doc)
+	loader.KeepFields(&item.Doc, added)
+	now.AddTo(&item.Doc)
 	return nil
 }
 
 // isTaken reports whether an item needs a suffix, because its id is not the folder's to use. holder is the document
 // outside s.own that has the id, or nil. If the item may replace that, added has the fields to keep.
 func (s *folderSync) isTaken(
-	item *importer.Item, holder *wire.Document,
+	item *importer.Item, holder *loader.Holder,
 ) (taken bool, added map[string]json.RawMessage) {
 	key, suffixedKey := s.keys(item)
 	// A document whose id has a suffix keeps it, even if the plain id is free again.
 	hasSuffix := s.own[suffixedKey] != nil && s.own[key] == nil
-	if hasSuffix || s.held[key] != nil {
+	switch {
+	case hasSuffix:
 		return true, nil
-	}
-	if holder == nil {
+	case holder == nil || s.own[key] != nil:
 		return false, nil
-	}
-	if isOffLimits(&s.options, holder) {
+	case isOffLimits(&s.options, holder.Document):
+		return true, nil
+	case holder.From.File != "" && (holder.IsSameText || s.source.IsFile(&holder.From, item.File)):
+	case holder.From.File != "": // loader.Source has let the item pass because of --replace, or as an export
+		return !s.source.Replace, nil
+	case !s.isEarlierImport(holder.Document, item):
 		return true, nil
 	}
-	from := originOf(holder)
-	if from.Source != "" { // the holder belongs to another folder, unless this run has written it
-		return from.Source != s.origin.Source || from.Folder != s.origin.Folder, nil
-	}
-	if s.isEarlierImport(holder, item) {
-		return false, from.addedFields(holder.Metadata)
-	}
-	return true, nil
+	return false, holder.From.AddedFields(holder.Metadata)
 }
 
 // isUpToDate reports whether writing doc with the origin now would change nothing.
-func (d *storedDocument) isUpToDate(now origin, doc wire.DocumentInput) bool {
+func (d *storedDocument) isUpToDate(now loader.Origin, doc wire.DocumentInput) bool {
 	if d.wanted {
 		return false // an earlier item of this run has the same id, and may have replaced it
 	}
@@ -331,31 +297,12 @@ func (d *storedDocument) isUpToDate(now origin, doc wire.DocumentInput) bool {
 }
 
 // otherID returns the id for a document whose own id is taken.
-func (s *folderSync) otherID(id string) string { return importer.FitID(id + "~" + s.origin.Source) }
+func (s *folderSync) otherID(id string) string { return importer.FitID(id + "~" + s.sourceID()) }
 
-// otherDocuments returns, by key, the documents that have the ids of new items.
-func (s *folderSync) otherDocuments(ctx context.Context, items []importer.Item) (map[string]*wire.Document, error) {
-	keys := map[string]bool{}
-	for i := range items {
-		item := &items[i]
-		key, other := s.keys(item)
-		isNew := item.Err == nil && s.own[key] == nil && s.own[other] == nil
-		// An invalid id would make the whole lookup fail. The write reports it for its own document.
-		if isNew && snippet.ValidateID("", item.Doc.ID) == nil && snippet.ValidateDocumentKey("", key) == nil {
-			keys[key] = true
-		}
-	}
-	docs := map[string]*wire.Document{}
-	err := s.Read(ctx, slices.Collect(maps.Keys(keys)), true, func(key string, doc *wire.Document) {
-		kept := *doc
-		kept.Snippets = slices.Clone(doc.Snippets[:min(len(doc.Snippets), 1)]) // all that isEarlierImport needs
-		docs[key] = &kept
-	})
-	return docs, err
-}
+func (s *folderSync) sourceID() string { return s.source.FileOrigin("").Source }
 
 // isEarlierImport reports whether a stored document without an origin came from the same file as an item with its id.
-// Imports of single files leave no origin, and neither did those of the first release.
+// Up to 307f70b, imports of single files left no origin.
 func (s *folderSync) isEarlierImport(doc *wire.Document, item *importer.Item) bool {
 	const enough = 100 // bytes of the first snippet
 	var stored, read struct{ Path string }

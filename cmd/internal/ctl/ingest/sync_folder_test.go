@@ -56,29 +56,29 @@ func TestSyncOfAFolder(t *testing.T) {
 		if err := os.Rename(f.Dir, moved); err != nil {
 			t.Fatal(err)
 		}
+		source := f.Dir
 		f.Dir = moved
 		f.Write("d", "")
-		f.Run("0 2 1 0", "--sync")
+		f.Run("0 2 1 0", "--sync", "--source", source)
 		f.Want("first.csv#1=other r.md=A")
 	})
 
 	t.Run("leaves what came from elsewhere", func(t *testing.T) {
-		foldertest.NeedInodes(t)
 		f := folder(t, "shared", "a.md", "A", "b.md", "B", "c.md", "C")
 		other := folder(t, "shared", "a.md", "other", "o.md", "O")
 		nodetest.Request(t, "PUT", f.URL()+"/docs/b.md", `{"content":"typed"}`)
 		nodetest.Request(t, "PUT", f.URL()+"/docs/c.md", `{"content":"old","metadata":{"path":"c.md"}}`)
 		nodetest.Request(t, "PUT", f.URL()+"/docs/x.md", `{"content":"X","metadata":{"path":"x.md"}}`)
 		other.Run("2 0 0 0")
-		f.Run("3 0 0 0", "--sync")
-		f.Run("0 3 0 0", "--sync")
-		f.Want("a.md=other a.md~=A b.md=typed b.md~=B c.md=C o.md=O x.md=X")
+		f.Run("2 0 0 1", "--sync")
+		f.Run("0 2 0 1", "--sync")
+		f.Want("a.md=other b.md=typed b.md~=B c.md=C o.md=O x.md=X")
 		other.Run("2 0 0 0", "--sync", "--prefix", "p/")
 		other.Write("a.md", "", "o.md", "")
-		other.Run("0 0 2 0", "--sync")
+		other.Run("0 0 2 0", "--sync", "--force")
 		f.Write("b.md", "")
-		f.Run("0 2 1 0", "--sync")
-		f.Want("a.md~=A b.md=typed c.md=C p/a.md=other p/o.md=O x.md=X")
+		f.Run("1 1 1 0", "--sync")
+		f.Want("a.md=A b.md=typed c.md=C p/a.md=other p/o.md=O x.md=X")
 	})
 
 	t.Run("doesn't take a folder for another one that has the same names", func(t *testing.T) {
@@ -87,19 +87,18 @@ func TestSyncOfAFolder(t *testing.T) {
 		if err := os.RemoveAll(gone.Dir); err != nil {
 			t.Fatal(err)
 		}
-		f.Run("1 0 0 0", "--sync")
-		f.Want("README.md=one README.md~=two o.md=O")
+		f.Run("0 0 0 1", "--sync")
+		f.Want("README.md=one o.md=O")
 	})
 
 	t.Run("takes an empty folder for a missing drive", func(t *testing.T) {
 		f := folder(t, "empty", "t.csv", "text\n"+strings.Repeat("x\n", 21))
 		f.Run("21 0 0 0", "--sync")
 		f.Write("t.csv", "")
-		wantText(t, f.Run("0 0 0 0", "--sync"), "its 21 documents stay")
+		wantText(t, f.Run("0 0 0 0", "--sync"), "21 documents are held back")
 	})
 
 	t.Run("skips installed packages, and keeps those that are stored", func(t *testing.T) {
-		foldertest.NeedInodes(t)
 		f := newFolder(t, base, "packages", filepath.Join(t.TempDir(), "project"))
 		f.Write("a.md", "A", "venv/site-packages/p.md", "P")
 		f.Notes("node_modules/p/%d.md", 30)
@@ -107,13 +106,12 @@ func TestSyncOfAFolder(t *testing.T) {
 		f.Run("31 1 0 0", "--sync", "--no-ignore")
 		wantText(t, f.Succeed("0 1 0 0"), "(30×): documents from node_modules stay")
 
-		checkout := f.CopyTo("checkout", func(name string) bool { return name == "a.md" })
+		checkout := f.CopyTo("project", func(name string) bool { return name == "a.md" })
 		checkout.Succeed("0 1 0 0")
 		f.ComeBack(checkout)
 		f.Succeed("0 1 0 0")
 		f.Write("venv", "")
-		f.Succeed("0 1 1 0")
-		f.Run("0 1 30 0", "--sync", "--force")
+		f.Run("0 1 31 0", "--sync", "--force")
 
 		f.Dir = filepath.Join(f.Dir, "node_modules")
 		f.Succeed("30 0 0 0")

@@ -5,13 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 )
 
 func TestSyncWithIDsPerOwner(t *testing.T) {
 	t.Parallel()
-	foldertest.NeedInodes(t)
 	base := nodetest.Serve(t)
 	f := newFolder(t, base, "synced", t.TempDir())
 	f.Write("a.md", "A", "b.md", "B")
@@ -45,7 +43,6 @@ func TestSyncWithIDsPerOwner(t *testing.T) {
 // A token for one owner needs no --owner. A sync for a different owner doesn't delete what that token has imported.
 func TestSyncWithAnOwnersToken(t *testing.T) {
 	t.Parallel()
-	foldertest.NeedInodes(t)
 	f := newFolder(t, nodetest.Serve(t), "tokens", t.TempDir())
 	admin := nodetest.NewToken(t, f.Base, "", "admin", "")
 	own := nodetest.NewToken(t, f.Base, admin, "write", "a1")

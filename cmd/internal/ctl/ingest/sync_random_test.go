@@ -23,7 +23,6 @@ type randomFile struct {
 	unreadable, deleted bool
 	stored, patched     bool // after an earlier sync
 	current             bool // it hasn't changed since a sync has stored it
-	storedAs            string
 	patchedVersion      int
 }
 
@@ -61,10 +60,6 @@ func (r *randomFolder) save(f *randomFile) {
 
 func (r *randomFolder) addFile(dir string) {
 	name, extension := r.newName(), []string{".md", ".txt", ".csv"}[r.random.IntN(3)]
-	// The first file is Markdown, so that its hash identifies the folder. Tables and text files have no hash.
-	if len(r.files) == 0 {
-		extension = ".md"
-	}
 	f := &randomFile{name: path.Join(dir, name+extension), marker: "=" + name + "="}
 	for range 10 {
 		f.words += fmt.Sprintf(" w%d", r.random.IntN(1000))
@@ -80,7 +75,7 @@ func onDrive(f *randomFile) bool { return strings.HasPrefix(f.name, "mnt/") }
 func (r *randomFolder) change() string {
 	var present []*randomFile
 	wantDrive := !r.unmounted && r.random.IntN(4) == 0
-	for _, f := range r.files[1:] { // the first stays as it is, and identifies a copy of the folder
+	for _, f := range r.files[1:] { // the first stays, so that never all files are missing
 		if !f.deleted && onDrive(f) == wantDrive {
 			present = append(present, f)
 		}
@@ -154,78 +149,21 @@ func (r *randomFolder) relocate() {
 	old := r.Folder
 	r.Folder = old.MoveTo(r.newName())
 	old.Write("today.md", "Fresh")
-	if r.random.IntN(2) == 0 {
-		r.sync()
-	}
-	importFolder(old, asOwner...) // it may hold documents back
-}
-
-// copyInSteps simulates a second machine that runs syncs while the folder is still being copied to it, in random order.
-// Afterwards, the test either completes the copy and goes on with it, or returns to the original.
-func (r *randomFolder) copyInSteps() {
-	var files []*randomFile
-	for _, f := range r.files {
-		if !f.deleted {
-			files = append(files, f)
-		}
-	}
-	rest := files[1:] // the first file is always copied, so that a sync recognizes the folder
-	r.random.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
-	// At first, more than a third have arrived, and more than a third are missing.
-	arrived := len(files)*2/5 + r.random.IntN(len(files)/5)
-	hasArrived := func(name string) bool {
-		return slices.ContainsFunc(files[:arrived], func(f *randomFile) bool { return f.name == name })
-	}
-	name := filepath.Base(r.Dir)
-	if r.random.IntN(2) == 0 {
-		name = r.newName()
-	}
-	copied := r.CopyTo(name, hasArrived)
-	before := foldertest.TextOfDocuments(r.Documents()...)
-	for range 1 + r.random.IntN(3) {
-		// Sometimes the next file has been created, but is still empty.
-		if last := files[arrived]; r.random.IntN(2) == 0 {
-			copied.Create(last.name, nil)
-		}
-		r.T.Logf("%d of %d files are copied to %s", arrived, len(files), name)
-		if result := importFolder(copied, asOwner...); result.Err == nil {
-			r.T.Fatalf("the sync of an incomplete copy has succeeded:\n%s", result.Messages)
-		}
-		if after := foldertest.TextOfDocuments(r.Documents()...); after != before {
-			r.T.Fatalf("the collection had\n%s\nand has\n%s", before, after)
-		}
-		arrived += r.random.IntN(len(files) - arrived)
-		copied.Receive(hasArrived)
-	}
-	if r.random.IntN(2) == 0 {
-		r.ComeBack(copied)
-	} else {
-		copied.Receive(everything)
-		copied.Write(foldertest.Elsewhere, "")
-		r.Folder = copied
-	}
-	if !r.sync() {
-		r.T.Fatal("the sync of the complete folder has failed")
-	}
+	importFolder(old, asOwner...) // it may be refused at a quota
 }
 
 // isInDoubt reports whether a sync can't know that the file from which f was stored is gone.
 func (r *randomFolder) isInDoubt(f *randomFile) bool {
-	dir := path.Dir(f.storedAs)
-	emptied := r.unmounted && dir != "."
-	for _, other := range r.files {
-		if !other.deleted && other.unreadable && path.Ext(other.name) == ".csv" && path.Ext(f.name) == ".csv" {
-			return true
-		}
-		emptied = emptied && (other.deleted || !strings.HasPrefix(other.name, dir+"/"))
+	mayReplace := func(other *randomFile) bool {
+		return !other.deleted && other.unreadable && path.Ext(other.name) == ".csv" && path.Ext(f.name) == ".csv"
 	}
-	return emptied
+	return r.unmounted || slices.ContainsFunc(r.files, mayReplace)
 }
 
 // sync checks that no file has lost its text or its added metadata, or is there twice. If the sync reports nothing
 // amiss, the collection must be equal to the folder. It returns whether that is so.
 func (r *randomFolder) sync() (complete bool) {
-	result := importFolder(r.Folder, asOwner...)
+	result := importFolder(r.Folder, append([]string{"--source", "notes"}, asOwner...)...)
 	if result.Report == nil {
 		r.T.Fatalf("%v\n%s", result.Err, result.Messages)
 	}
@@ -263,9 +201,7 @@ func (r *randomFolder) sync() (complete bool) {
 			r.Patch(ids[0], `{"tag":"`+f.marker+`"}`)
 			f.patched, f.patchedVersion = true, f.version
 		}
-		if f.stored, f.current = len(ids) > 0, current; current {
-			f.storedAs = f.name
-		}
+		f.stored, f.current = len(ids) > 0, current
 	}
 	return complete
 }
@@ -273,7 +209,6 @@ func (r *randomFolder) sync() (complete bool) {
 //test:long
 func TestSyncOfRandomChanges(t *testing.T) {
 	t.Parallel()
-	foldertest.NeedInodes(t)
 	first, err := strconv.ParseUint(cmp.Or(os.Getenv("SYNC_SEED"), "0"), 10, 64)
 	if err != nil {
 		t.Fatal("SYNC_SEED: ", err)
@@ -292,9 +227,6 @@ func TestSyncOfRandomChanges(t *testing.T) {
 			}
 			for range 25 {
 				complete := r.sync()
-				if complete && !r.limited && !r.unmounted && r.random.IntN(2) == 0 {
-					r.copyInSteps()
-				}
 				if complete && r.random.IntN(3) == 0 {
 					t.Log("move the folder")
 					r.relocate()

@@ -28,25 +28,39 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 				f.AsReleased()
 			}
 		}
-		run(fmt.Sprint("a move is remembered ", released), func(f *foldertest.Folder) {
+		run(fmt.Sprint("a moved folder goes on under its old path ", released), func(f *foldertest.Folder) {
 			begin(f)
 			archive := f.MoveTo("archive")
-			archive.Run("0 30 0 0", "--sync")
+			archive.Write("drafts/0.md", "Edited", "drafts/1.md", "")
+			archive.Run("1 28 1 0", "--sync", "--source", f.Dir)
+			archive.Run("0 29 0 0", "--sync", "--source", f.Dir)
+			f.Has("Note number", 28)
+		})
+		run(fmt.Sprint("an unchanged folder is taken over at its new path ", released), func(f *foldertest.Folder) {
+			begin(f)
+			f.Patch("drafts/1.md", `{"tag":1}`)
+			archive := f.MoveTo("archive")
+			archive.Run("30 0 0 0", "--sync")
 			f.Write("today.md", "Fresh")
 			f.Run("1 0 0 0", "--sync", "--force")
 			archive.Move("drafts", "done")
 			archive.Run("30 0 30 0", "--sync")
 			f.Has("Note number", 30)
-			f.Has("Fresh", 1)
+			f.WantField("tag", "done/1.md=1")
+		})
+		run(fmt.Sprint("a folder gets a name, and then moves ", released), func(f *foldertest.Folder) {
+			begin(f)
+			f.Run("0 30 0 0", "--sync", "--source", "notes")
+			archive := f.MoveTo("archive")
+			archive.Write("drafts/0.md", "Edited", "drafts/1.md", "")
+			archive.Run("1 28 1 0", "--sync", "--source", "notes")
 		})
 		run(fmt.Sprint("another folder takes the path first ", released), func(f *foldertest.Folder) {
 			begin(f)
-			archive := f.MoveTo("archive")
+			f.MoveTo("archive")
 			f.Write("today.md", "Fresh")
-			wantText(f.T, f.Run("1 0 0 0", "--sync"), "another folder now", "30 documents are held back; --force")
+			wantText(f.T, f.Run("1 0 0 0", "--sync"), "30 of 30 files", "30 documents are held back; --force")
 			f.Run("0 1 0 0", "--sync")
-			archive.Run("0 30 0 0", "--sync")
-			f.Run("0 1 0 0", "--sync", "--force")
 			f.Has("Note number", 30)
 		})
 		run(fmt.Sprint("all files are renamed ", released), func(f *foldertest.Folder) {
@@ -57,61 +71,35 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		})
 	}
 
-	run("a copy is a folder of its own", func(f *foldertest.Folder) {
-		other := f.At(f.T.TempDir())
-		for _, folder := range []*foldertest.Folder{f, other} {
-			folder.Notes("%d.md", 3)
+	run("a link gives a folder two paths", func(f *foldertest.Folder) {
+		f.Notes("%d.md", 3)
+		f.Run("3 0 0 0", "--sync")
+		linked := f.At(filepath.Join(f.T.TempDir(), "link"))
+		if err := os.Symlink(f.Dir, linked.Dir); err != nil {
+			f.T.Fatal(err)
 		}
-		f.Run("3 0 0 0", "--sync")
-		other.Run("3 0 0 0", "--sync")
-		f.Run("0 3 0 0", "--sync")
+		f.Write("0.md", "Edited", "1.md", "")
+		linked.Run("1 1 1 0", "--sync")
 	})
 
-	run("a folder takes the path of another imported one", func(f *foldertest.Folder) {
-		other := f.At(filepath.Join(f.Dir, "../other"))
-		f.Notes("%d.md", 30)
-		other.Write("o.md", "O")
-		f.Run("30 0 0 0", "--sync")
-		other.Run("1 0 0 0", "--sync")
-		f.MoveTo("archive")
-		other.MoveTo("notes").Run("0 1 0 0", "--sync")
+	run("20 files may be missing, but not 21, and not all", func(f *foldertest.Folder) {
+		f.Notes("%d.md", 43)
+		f.Succeed("43 0 0 0")
+		f.DeleteNotes("%d.md", 0, 20)
+		f.Succeed("0 23 20 0")
+		f.DeleteNotes("%d.md", 20, 41)
+		wantText(f.T, f.Run("0 2 0 0", "--sync"), "21 documents are held back")
+		f.Run("0 2 21 0", "--sync", "--force")
+		f.DeleteNotes("%d.md", 41, 43)
+		wantText(f.T, f.Run("0 0 0 0", "--sync"), "2 documents are held back")
 	})
 
-	run("a folder moves at the quota, and then lacks a drive", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
-		f.Write("a.md", "A")
-		f.Notes("mnt/%d.md", 30)
-		f.Run("31 0 0 0", asOwner...)
-		f.Quota(`"bytes":%d`, f.Usage().Bytes)
-		f = f.MoveTo("a-longer-path")
-		f.Write("mnt/0.md", "0")
-		wantText(f.T, f.Run("1 30 0 0", asOwner...), "is not recorded in all documents")
-		f.Unmount("mnt")
-		f.Run("0 1 0 0", asOwner...)
-	})
-
-	run("a similar folder doesn't take the documents of a drive that isn't mounted", func(f *foldertest.Folder) {
-		other := f.At(f.T.TempDir())
-		f.Write("LICENSE.md", "Free", "README.md", "About the drive", "plan.md", "The plan")
-		other.Write("LICENSE.md", "Free", "README.md", "About the other")
-		f.Run("3 0 0 0", "--sync")
-		f.MoveTo("drive")
-		f.Write("x", "x", "x", "")
-		other.Run("2 0 0 0", "--sync")
-		f.Has("About the drive", 1)
-		f.Has("The plan", 1)
-	})
-
-	run("a copy takes the folder's path, and both are synchronised", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
+	run("what 307f70b has held back stays", func(f *foldertest.Folder) {
 		f.Notes("%d.md", 3)
-		f.Run("3 0 0 0", "--sync")
-		backup := f.MoveTo("backup")
-		f.Notes("%d.md", 3)
-		f.Write("new.md", "Written since")
-		f.Run("1 3 0 0", "--sync")
-		backup.Run("0 3 0 0", "--sync")
-		f.Has("Written since", 1)
+		f.Succeed("3 0 0 0")
+		f.Patch("0.md", `{"_import":{"held":"/"}}`)
+		f.Write("0.md", "")
+		wantText(f.T, f.Run("0 2 0 0", "--sync"), "1 documents are held back")
 	})
 
 	run("a copy takes the folder's path, and loses most files", func(f *foldertest.Folder) {
@@ -125,25 +113,15 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a drive below the folder", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
 		f.Write("a.md", "A", "b.md", "B")
 		f.Notes("mnt/d/%d.md", 40)
 		f.Run("42 0 0 0", "--sync")
 		f.Unmount("mnt")
-		f.Write("b.md", "")
-		wantText(f.T, f.Run("0 1 1 0", "--sync"), "mnt is empty", "--force")
-		f.Write("mnt/other.md", "Another drive")
-		f.Run("1 1 0 0", "--sync")
-		f.Run("0 2 0 0", "--sync")
+		f.Write("b.md", "", "mnt/other.md", "Another drive")
+		wantText(f.T, f.Run("1 1 0 0", "--sync"), "41 of 42 files", "--force")
 		f.Mount("mnt")
 		f.Write("mnt/d/0.md", "")
-		f.Run("0 40 2 0", "--sync")
-		f.Unmount("mnt")
-		f.Run("0 1 39 0", "--sync", "--force")
-		f.Mount("mnt")
-		f.Run("39 1 0 0", "--sync")
-		f.Write("mnt", "")
-		f.Run("0 1 39 0", "--sync")
+		f.Run("0 40 3 0", "--sync")
 	})
 
 	run("files that exist but aren't read", func(f *foldertest.Folder) {
@@ -161,7 +139,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a file is renamed and can't be read", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
 		const text = "The gate opens at six in the morning, except on Sundays."
 		f.Write("a.md", text, "b.md", "Unrelated", "c.md", "C")
 		f.Run("3 0 0 0", "--sync")
@@ -173,7 +150,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a table is renamed and edited, and can't be read", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
 		f.Write("a.csv", "text,n\nfirst row text,1\n", "note.md", "Unrelated", "c.md", "C")
 		f.Run("3 0 0 0", "--sync")
 		f.Write("a.csv", "", "note.md", "", "b.csv", "text,n\nfirst row text,1\nnew row text,\"1,234\"\n")
@@ -183,51 +159,22 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	})
 
 	run("a file is renamed, and one of its records can't be read", func(f *foldertest.Folder) {
-		f.Write("a.jsonl", `{"text":"one"}`+"\n"+`{"text":"two"}`+"\n")
-		f.Run("2 0 0 0", "--sync")
+		f.Write("a.jsonl", `{"text":"one"}`+"\n"+`{"text":"two"}`+"\n", "c.md", "C")
+		f.Run("3 0 0 0", "--sync")
 		f.Write("a.jsonl", "", "b.jsonl", `{"text":"one"}`+"\n"+`{"text":"two",}`+"\n")
-		f.Run("1 0 1 1", "--sync")
-		f.Run("0 1 0 1", "--sync")
-		f.Run("0 1 1 1", "--sync", "--force")
+		f.Run("1 1 1 1", "--sync")
+		f.Run("0 2 0 1", "--sync")
+		f.Run("0 2 1 1", "--sync", "--force")
 	})
 
-	run("several small drives, and files that have shrunk to nothing", func(f *foldertest.Folder) {
-		foldertest.NeedInodes(f.T)
-		f.Write("a.md", "A", "t.csv", foldertest.NumberedRows(1, 15), "u.csv", foldertest.NumberedRows(16, 45))
-		f.Notes("m1/%d.md", 15)
-		f.Notes("m2/%d.md", 15)
-		f.Run("76 0 0 0", "--sync")
+	run("a table that has shrunk to nothing counts as missing", func(f *foldertest.Folder) {
+		f.Write("u.csv", foldertest.NumberedRows(1, 30))
+		f.Run("30 0 0 0", "--sync")
 		f.Truncate("u.csv")
-		wantText(f.T, f.Run("0 46 0 0", "--sync"), "u.csv is empty", "30 documents are held back")
-		f.Write("rotated.csv", foldertest.NumberedRows(16, 45))
-		f.Run("30 46 30 0", "--sync")
-		f.Unmount("m1")
-		f.Truncate("t.csv")
-		f.Run("0 46 0 0", "--sync")
-		f.Write("t.csv", "", "m2", "", "m2/x", "x", "m2/x", "")
-		wantText(f.T, f.Run("0 31 15 0", "--sync"), "m1 is empty", "m2 is empty")
-		f.Mount("m1")
-		f.Run("0 46 15 0", "--sync") // few enough files are missing, so their documents are deleted
+		wantText(f.T, f.Run("0 0 0 0", "--sync"), "30 documents are held back")
+		f.Write("rotated.csv", foldertest.NumberedRows(1, 30))
+		f.Run("30 0 30 0", "--sync")
 	})
-
-	for _, name := range []string{"%d.md", "other%d.md"} {
-		run("a small folder is renamed, and a new one has "+name, func(f *foldertest.Folder) {
-			foldertest.NeedInodes(f.T)
-			f.Notes("%d.md", 3)
-			f.Run("3 0 0 0", "--sync")
-			f.Patch("1.md", `{"tag":1}`)
-			archive := f.MoveTo("archive")
-			for i := range 3 {
-				f.Write(fmt.Sprintf(name, i), "Fresh")
-			}
-			wantText(f.T, f.Run("3 0 0 0", "--sync"), "another folder now")
-			f.Run("0 3 0 0", "--sync")
-			archive.Run("0 3 0 0", "--sync")
-			f.Run("0 3 0 0", "--sync", "--force")
-			f.WantField("tag", "1.md=1")
-			f.Has("Note number", 3)
-		})
-	}
 
 	run("renames at the quota", func(f *foldertest.Folder) {
 		const text = "Plums are ripe in late summer, and keep for a week."
@@ -332,7 +279,6 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	run("added metadata follows a renamed file that an earlier release read differently", func(f *foldertest.Folder) {
 		const page = "<p>10<sup>6</sup></p>"
 		f.Write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
-		// The folder has no recorded inode, so it counts as a copy. These files keep the share of missing files small.
 		f.Notes("unchanged/%d.md", 4)
 		f.Run("6 0 0 0", "--sync")
 		files, err := importer.List(f.Dir, importer.Options{})

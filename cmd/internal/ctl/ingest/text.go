@@ -2,7 +2,6 @@ package ingest
 
 import (
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"hash/maphash"
 	"iter"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -32,49 +32,13 @@ type storedText struct {
 	shingles []uint64 // an even sample
 }
 
-// textsOf returns the texts of a document's snippets.
-func textsOf(doc *wire.DocumentInput) []string {
-	texts := slices.Clone(doc.Content)
-	for _, s := range doc.Snippets {
-		texts = append(texts, s.Content)
-	}
-	return texts
-}
-
-// words yields the words of texts, except for the line in which the importer has added the file's name.
-func words(texts []string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, text := range texts {
-			for line := range strings.Lines(text) {
-				if strings.HasPrefix(line, "File: ") {
-					continue
-				}
-				for word := range strings.FieldsSeq(line) {
-					if !yield(word) {
-						return
-					}
-				}
-			}
-		}
-	}
-}
-
-// textHash identifies a text, whatever its file is called.
-func textHash(texts []string) string {
-	h := sha256.New()
-	for word := range words(texts) {
-		h.Write(append([]byte(word), ' '))
-	}
-	return string(h.Sum(nil)[:16])
-}
-
 // leadHash identifies the first paragraph of a text, which is a row without its further cells; "" if there is none.
 func leadHash(texts []string) string {
 	if len(texts) == 0 || texts[0] == "" {
 		return ""
 	}
 	lead, _, _ := strings.Cut(texts[0], "\n\n")
-	return textHash([]string{lead})
+	return loader.TextHash([]string{lead})
 }
 
 var shingleSeed = maphash.MakeSeed()
@@ -83,7 +47,7 @@ var shingleSeed = maphash.MakeSeed()
 func shingles(texts []string) iter.Seq[[]uint64] {
 	return func(yield func([]uint64) bool) {
 		hashes := make([]uint64, 0, shingleWords)
-		for word := range words(texts) {
+		for word := range loader.Words(texts) {
 			hash := maphash.String(shingleSeed, word)
 			hashes = hashes[:min(len(hashes)+1, shingleWords)]
 			for i := len(hashes) - 1; i > 0; i-- { // each shingle that ended with the previous word grows by this one
@@ -123,11 +87,8 @@ func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) erro
 		}
 	}
 	err := s.Read(ctx, slices.Collect(maps.Keys(unread)), true, func(key string, doc *wire.Document) {
-		var texts []string
-		for _, s := range doc.Snippets {
-			texts = append(texts, s.Content)
-		}
-		unread[key].text = storedText{textHash(texts), leadHash(texts), sampleShingles(texts)}
+		texts := loader.StoredTexts(doc)
+		unread[key].text = storedText{loader.TextHash(texts), leadHash(texts), sampleShingles(texts)}
 	})
 	if err != nil {
 		return fmt.Errorf("read the documents of an earlier import: %w", err)
@@ -202,7 +163,7 @@ func (r *renames) former(ctx context.Context, item *importer.Item) (*storedDocum
 		}
 		r.index.addTexts(r.gone)
 	}
-	return r.index.take(textHash(textsOf(&item.Doc))), nil
+	return r.index.take(loader.TextHash(loader.TextsOf(&item.Doc))), nil
 }
 
 // similarTexts finds the stored documents that another text contains.

@@ -67,7 +67,7 @@ func (s *folderSync) matchVersions(ctx context.Context) error {
 func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err error) {
 	o := s.options
 	o.Previous = s
-	source, err := importer.Open(s.origin.Folder, o)
+	source, err := s.job.Open(o)
 	if err != nil {
 		return nil, err
 	}
@@ -82,14 +82,15 @@ func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err
 			continue
 		}
 		key, other := s.keys(&item)
-		texts := textsOf(&item.Doc)
-		v := &version{file: item.File, numbered: s.isNumbered(&item), textHash: textHash(texts), stored: s.own[key]}
+		texts := loader.TextsOf(&item.Doc)
+		v := &version{file: item.File, numbered: s.isNumbered(&item), textHash: loader.TextHash(texts)}
+		v.stored = s.own[key]
 		if v.stored == nil {
 			v.stored = s.own[other]
 		}
 		ownID := !v.numbered && loader.TextPath(item.Doc.Metadata) != item.File
 		isUnchanged := func() bool { // it hashes the document, which a record with its own id doesn't need
-			return v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin.of(&item).Hash
+			return v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin(&item).Hash
 		}
 		if ownID || isUnchanged() {
 			v.follows(v.stored)

@@ -103,6 +103,7 @@ func makeGoCalls(t *testing.T, endpoint string) {
 	ok(cl.CreateDocument(ctx, c, doc, own, wait))
 	ok(cl.Import(ctx, c, strings.NewReader(`{"id":"b"}`), client.ImportOptions{}))
 	ok(cl.ImportFile(ctx, c, client.File{Name: "c.txt", Data: []byte("text")}))
+	ok(cl.SyncFolder(ctx, c, client.File{Source: "wiki"}, wire.SyncInput{}))
 	ok(cl.Batch(ctx, c, []wire.Operation{{Op: wire.OpPutDoc, ID: "d", Doc: &doc}}))
 	ok(cl.PatchDocument(ctx, c, "a", wire.DocumentPatch{Title: new("Title")}, own, wait))
 	ok(cl.GetDocument(ctx, c, "a", own, vectors))

@@ -78,6 +78,7 @@ type exportedDocument struct {
 	Owner    *wire.Owner
 	Title    string
 	Metadata map[string]any
+	Lines    any `json:"-"`
 	Snippets []struct {
 		Content string
 		Vector  json.RawMessage
@@ -179,6 +180,8 @@ func (r *scenarioRunner) export(t *testing.T, way waySet, collection, folder str
 	documents := map[string]exportedDocument{}
 	for line := range bytes.Lines(answer.Body) {
 		doc := decode[exportedDocument](t, line)
+		origin, _ := doc.Metadata["_import"].(map[string]any)
+		doc.Lines = origin["lines"]
 		delete(doc.Metadata, "_import")
 		delete(doc.Metadata, "_upload")
 		delete(doc.Metadata, "_upload_by")
@@ -267,7 +270,7 @@ func contentsOf(documents map[string]exportedDocument, hasModel bool) (contents 
 	for _, id := range slices.Sorted(maps.Keys(documents)) {
 		doc := documents[id]
 		if !hasModel {
-			contents = append(contents, fmt.Sprintf("%s: title %q, metadata %v", id, doc.Title, doc.Metadata))
+			contents = append(contents, fmt.Sprintf("%s: %q, %v, lines %v", id, doc.Title, doc.Metadata, doc.Lines))
 		}
 		for _, s := range doc.Snippets {
 			if hasModel {

@@ -289,9 +289,6 @@ func whatIsStored(t *testing.T) []fileScenario {
 				"c.csv": "id,text\nr1,Three.\n",
 			},
 			want: []wantedDocument{{id: "r1", text: "One."}, {id: "b.csv#r1", text: "Two."}, {id: "c.csv#r1"}},
-			except: exceptions{
-				{allButSnipctl, "the records replace each other", []wantedDocument{{id: "r1", text: "Three."}}},
-			},
 		}},
 	}, {
 		name: "archives and compressed files are unpacked",
@@ -326,7 +323,6 @@ func whatIsStored(t *testing.T) []fileScenario {
 }
 
 func secondRuns(t *testing.T) []fileScenario {
-	const clientsKeep = "put_folder and putFolder delete nothing"
 	return []fileScenario{{
 		name: "an edited file replaces its document, and a deleted one loses it with sync",
 		runs: []folderRun{{
@@ -337,7 +333,17 @@ func secondRuns(t *testing.T) []fileScenario {
 			remove: "d.md",
 			sync:   true,
 			want:   []wantedDocument{{id: "a.md", text: "Edited."}, {id: "b.md"}, {id: "c.md"}},
-			except: exceptions{{allButSnipctl, "they see no other files", withIDs("a.md", "b.md", "c.md", "d.md")}},
+		}},
+	}, {
+		name: "a renamed table keeps the ids of its rows, also if it is edited",
+		runs: []folderRun{{
+			files: fileTree{"a.md": "A text.", "may.csv": "id,text\nr1,One.\nr2,Two.\n"},
+			want:  withIDs("a.md", "r1", "r2"),
+		}, {
+			files:  fileTree{"june.csv": "id,text\nr1,Edited.\n"},
+			remove: "may.csv",
+			sync:   true,
+			want:   []wantedDocument{{id: "a.md"}, {id: "r1", text: "Edited."}},
 		}},
 	}, {
 		name: "a long text is continued, and loses its continuation when it gets shorter",
@@ -345,26 +351,17 @@ func secondRuns(t *testing.T) []fileScenario {
 			files: fileTree{"b.md": shortSections(10_050)},
 			want:  []wantedDocument{{id: "b.md", snippets: 10_000}, {id: "b.md#2", snippets: 50}},
 		}, {
-			files:  fileTree{"b.md": shortSections(3)},
-			want:   []wantedDocument{{id: "b.md", snippets: 3}},
-			except: exceptions{{allButSnipctl, "an upload deletes only with sync", withIDs("b.md", "b.md#2")}},
-		}, {
-			sync:   true,
-			want:   []wantedDocument{{id: "b.md", snippets: 3}},
-			except: exceptions{{byClients, clientsKeep, withIDs("b.md", "b.md#2")}},
+			files: fileTree{"b.md": shortSections(3)},
+			want:  []wantedDocument{{id: "b.md", snippets: 3}},
 		}},
 	}, {
-		name: "deleted rows without ids go with sync",
+		name: "deleted rows without ids go",
 		runs: []folderRun{{
 			files: fileTree{"t.csv": "title,text\nA,One.\nB,Two.\n"},
 			want:  withIDs("t.csv:1", "t.csv:2"),
 		}, {
 			files: fileTree{"t.csv": "title,text\nB,Two.\n"},
-			want:  []wantedDocument{{id: "t.csv:1", text: "Two."}, {id: "t.csv:2", text: "Two."}},
-		}, {
-			sync:   true,
-			want:   []wantedDocument{{id: "t.csv:1", text: "Two."}},
-			except: exceptions{{byClients, clientsKeep, withIDs("t.csv:1", "t.csv:2")}},
+			want:  []wantedDocument{{id: "t.csv:1", text: "Two."}},
 		}},
 	}, {
 		name: "deleted rows with ids, and the deleted files of an archive, go with sync",
@@ -373,10 +370,9 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:  true,
 			want:  withIDs("r1", "r2", "z.zip/a.md", "z.zip/b.md"),
 		}, {
-			files:  fileTree{"t.csv": "id,text\nr1,One.\n", "z.zip": zipOf(t, textFiles("a.md"))},
-			sync:   true,
-			want:   withIDs("r1", "z.zip/a.md"),
-			except: exceptions{{byClients, clientsKeep, withIDs("r1", "r2", "z.zip/a.md", "z.zip/b.md")}},
+			files: fileTree{"t.csv": "id,text\nr1,One.\n", "z.zip": zipOf(t, textFiles("a.md"))},
+			sync:  true,
+			want:  withIDs("r1", "z.zip/a.md"),
 		}},
 	}, {
 		name: "deleted rows with ids go with the first sync",
@@ -384,10 +380,9 @@ func secondRuns(t *testing.T) []fileScenario {
 			files: fileTree{"t.csv": "id,text\nr1,One.\nr2,Two.\n"},
 			want:  withIDs("r1", "r2"),
 		}, {
-			files:  fileTree{"t.csv": "id,text\nr1,One.\n"},
-			sync:   true,
-			want:   withIDs("r1"),
-			except: exceptions{{allButSnipctl, "only an upload with sync marks its rows", withIDs("r1", "r2")}},
+			files: fileTree{"t.csv": "id,text\nr1,One.\n"},
+			sync:  true,
+			want:  withIDs("r1"),
 		}},
 	}, {
 		name: "deleted rows that name their owner go with sync",
@@ -396,10 +391,9 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:  true,
 			want:  withIDs("r1 of user/ana", "r2 of user/ana", "r3 of user/bob"),
 		}, {
-			files:  fileTree{"t.jsonl": ownedRows("ana", "r1")},
-			sync:   true,
-			want:   withIDs("r1 of user/ana"),
-			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana", "r3 of user/bob")}},
+			files: fileTree{"t.jsonl": ownedRows("ana", "r1")},
+			sync:  true,
+			want:  withIDs("r1 of user/ana"),
 		}},
 	}, {
 		name:     "a deleted row goes with sync although another owner's row has its id",
@@ -409,10 +403,9 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:  true,
 			want:  withIDs("r1 of user/ana", "r1 of user/bob"),
 		}, {
-			files:  fileTree{"t.jsonl": ownedRows("ana", "r1")},
-			sync:   true,
-			want:   withIDs("r1 of user/ana"),
-			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r1 of user/bob")}},
+			files: fileTree{"t.jsonl": ownedRows("ana", "r1")},
+			sync:  true,
+			want:  withIDs("r1 of user/ana"),
 		}},
 	}, {
 		name:     "a full quota refuses an owner's new rows, but not those of others",
@@ -433,10 +426,9 @@ func secondRuns(t *testing.T) []fileScenario {
 			sync:  true,
 			want:  withIDs("r1 of user/ana", "r2 of user/ana"),
 		}, {
-			files:  fileTree{"t.jsonl": ownedRows("ana", "r1", "r3")},
-			sync:   true,
-			want:   withIDs("r1 of user/ana", "r3 of user/ana"),
-			except: exceptions{{byClients, clientsKeep, withIDs("r1 of user/ana", "r2 of user/ana")}},
+			files: fileTree{"t.jsonl": ownedRows("ana", "r1", "r3")},
+			sync:  true,
+			want:  withIDs("r1 of user/ana", "r3 of user/ana"),
 		}},
 	}}
 }

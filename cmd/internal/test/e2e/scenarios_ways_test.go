@@ -2,12 +2,11 @@ package e2e
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -34,9 +34,6 @@ const (
 	byPython
 	byTypeScript
 	byConsole
-
-	byClients     = byPython | byTypeScript
-	allButSnipctl = byUploads | byClients | byConsole
 )
 
 func (s waySet) has(way waySet) bool { return s&way != 0 }
@@ -98,7 +95,7 @@ func importWithSnipctl(ctx context.Context, snipctl string, node *proctest.Node,
 	return storeResult{Report: string(output)}, err
 }
 
-// uploadEachFile is a Go program that uses the HTTP API. That has no folders, so the importer lists the files.
+// uploadEachFile uses the Go client. That reads no folders, so the importer lists the files.
 func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (result storeResult, err error) {
 	options := importer.Options{NoIgnore: r.NoIgnore}
 	if !r.NoIgnore {
@@ -108,6 +105,9 @@ func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (r
 	if err != nil {
 		return result, err
 	}
+	contents := map[string][]byte{}
+	var listing wire.SyncInput
+	plan := &wire.SyncResult{}
 	for _, file := range files {
 		content, err := os.ReadFile(filepath.Join(r.Folder, file.Path))
 		if errors.Is(err, fs.ErrNotExist) { // List has converted the name to UTF-8
@@ -117,19 +117,36 @@ func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (r
 		if err != nil {
 			return result, err
 		}
-		query := url.Values{"name": {file.Path}, "in_folder": {"true"}, "sync": {strconv.FormatBool(r.Sync)}}
-		answer, err := node.Do(ctx, http.MethodPost, "/v1/collections/"+r.Collection+"/files?"+query.Encode(), content)
+		contents[file.Path] = content
+		hash := fmt.Sprintf("%x", sha256.Sum256(content))
+		listing.Files = append(listing.Files, wire.SyncFile{Path: file.Path, SHA256: hash})
+		plan.Send = append(plan.Send, wire.FileToSend{Path: file.Path})
+	}
+	cl, err := client.New([]string{node.URL}, client.Options{AttemptTimeout: time.Minute})
+	if err != nil {
+		return result, err
+	}
+	defer cl.Close()
+	f := client.File{Source: r.Folder, InFolder: true, Sync: r.Sync}
+	if r.Sync {
+		plan, _, err = cl.SyncFolder(ctx, r.Collection, f, listing)
 		if err != nil {
 			return result, err
 		}
-		var stored wire.FileResult
-		accepted := answer.Status == http.StatusOK && answer.JSON(&stored) == nil && stored.Failed == 0
-		if !accepted {
+	}
+	for _, file := range plan.Send {
+		f.Name, f.Data, f.TakesOver = file.Path, contents[file.Path], file.TakesOver
+		if stored, _, err := cl.ImportFile(ctx, r.Collection, f); err != nil || stored.Failed > 0 {
 			result.Failed = true
-			result.Report += string(answer.Body)
+			result.Report += fmt.Sprint(stored, err)
+			listing.Failed = append(listing.Failed, file.Path)
 		}
 	}
-	return result, nil
+	if len(plan.Missing) > 0 {
+		listing.Delete = true
+		_, _, err = cl.SyncFolder(ctx, r.Collection, f, listing)
+	}
+	return result, err
 }
 
 // startStorer starts a program that reads a storeRequest from each line of its input, and prints a storeResult.

@@ -14,7 +14,6 @@ import (
 //test:older
 func TestUpgradeOfASyncedFolder(t *testing.T) {
 	skipIfShort(t)
-	foldertest.NeedInodes(t)
 	released := proctest.ReleasedProgram(t, "snipctl", "5a00bf7")
 	base, stop := nodetest.StartIn(t, t.TempDir())
 	defer stop()
@@ -29,18 +28,19 @@ func TestUpgradeOfASyncedFolder(t *testing.T) {
 	}
 	syncWithReleased("96 0 0 0")
 	f.Patch("59.md", `{"tag":1}`)
+	f.Succeed("61 5 0 0") // the hash of a file covers the default encoding, which has changed
 	f.Succeed("0 66 0 0")
 	f.Has("Note number", 90)
 
-	// Syncing a partial copy marks documents as held back. The earlier release must still find them unchanged.
 	half := f.CopyTo("notes", foldertest.Below(30))
-	half.Run("0 60 0 0", "--sync", "--no-ignore")
+	half.Run("30 30 0 0", "--sync", "--no-ignore")
 	f.ComeBack(half)
-	syncWithReleased("0 96 0 0")
+	syncWithReleased("91 5 0 0")
 
+	source := f.Dir
 	f = f.MoveTo("moved")
-	f.DeleteNotes("%d.md", 0, 50)
-	f.Succeed("0 16 50 0")
+	f.DeleteNotes("%d.md", 0, 20)
+	f.Run("41 5 20 0", "--sync", "--source", source)
 	f.WantField("tag", "59.md=1")
-	f.Has("Note number", 40)
+	f.Has("Note number", 70)
 }

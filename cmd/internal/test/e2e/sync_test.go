@@ -48,7 +48,6 @@ func resultOfImport(command *exec.Cmd) foldertest.Result {
 
 func TestFlagsAndMessagesOfASync(t *testing.T) {
 	t.Parallel()
-	foldertest.NeedInodes(t)
 	f := newFolder(t, nodetest.Serve(t), "c", filepath.Join(t.TempDir(), "project"))
 	f.Write("a.md", "A", "venv/site-packages/p.md", "P")
 	f.Notes("node_modules/p/%d.md", 30)
@@ -64,6 +63,19 @@ func TestFlagsAndMessagesOfASync(t *testing.T) {
 
 	f.Write("c.yaml", "c: 1", "t.csv", "text,n\nrow,\"1,234\"\n")
 	f.Run("2 1 0 0", "--sync", "--config-files", "--decimals", "point")
+
+	f.Write("drafts/d.md", "D", "x.log", "X")
+	labelled := []string{"--sync", "--config-files", "--decimals", "point", "--exclude", "drafts/", "--exclude", "*.log"}
+	f.Run("3 0 0 0", append(labelled, "--metadata", `{"commit":1}`)...)
+	f.Run("0 3 0 0", append(labelled, "--metadata", `{"commit":1}`)...)
+	f.WantField("commit", "a.md=1 c.yaml=1 t.csv:1=1")
+	f.Run("3 0 0 0", labelled...)
+	f.WantField("commit", "")
+
+	other := f.At(t.TempDir())
+	other.Write("a.md", "Another")
+	wantText(t, other.Run("0 0 0 1"), f.Dir, "--replace")
+	other.Run("1 0 0 0", "--replace")
 
 	f.Write("two.txt", "The first paragraph.\n\nAnd the second one.")
 	f.Dir = filepath.Join(f.Dir, "two.txt")
@@ -106,8 +118,9 @@ func TestSyncWithShardsAndAnOwnersToken(t *testing.T) {
 		f := newFolder(t, n.URL, "c", filepath.Join(t.TempDir(), "notes"))
 		f.Write("a.md", "A", "b.md", "B", "t.csv", "id,text\n"+rows.String())
 		f.Run("1202 0 0 0", flags...)
-		f = f.MoveTo("moved") // the next sync must record the new path in all shards
+		flags = append(flags, "--source", "notes") // the next sync must record the name in all shards
 		f.Run("0 1202 0 0", flags...)
+		f = f.MoveTo("moved")
 		f.Write("t.csv", "")
 		f.Run("0 2 1200 0", flags...)
 	}

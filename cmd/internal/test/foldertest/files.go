@@ -7,9 +7,6 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
-	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // Write writes files, given as pairs of path and content. The content "" removes a file.
@@ -69,8 +66,7 @@ func (f *Folder) MoveTo(name string) *Folder {
 	return f.At(filepath.Join(f.Dir, "..", name))
 }
 
-// Elsewhere is where CopyTo hides the original folder while a test simulates another machine. A sync doesn't look for
-// the folder there.
+// Elsewhere is where CopyTo hides the original folder while a test simulates another machine.
 const Elsewhere = "../elsewhere/original"
 
 // CopyTo simulates a partial copy of the folder on another machine. It moves the original to Elsewhere, and returns a
@@ -118,17 +114,6 @@ func (f *Folder) Unmount(dir string) {
 func (f *Folder) Mount(dir string) {
 	f.Write(dir, "")
 	f.Move("../drive", dir)
-}
-
-// NeedInodes skips a test unless the file system records when a folder was created. Without the creation time, a sync
-// treats every folder as a copy of the original, and holds back more deletions.
-func NeedInodes(t *testing.T) {
-	t.Helper()
-	var info unix.Statx_t
-	err := unix.Statx(unix.AT_FDCWD, t.TempDir(), 0, unix.STATX_BTIME, &info)
-	if err != nil || info.Mask&unix.STATX_BTIME == 0 || info.Btime.Sec == 0 {
-		t.Skip("this file system doesn't record when a folder was created; set TMPDIR to one that does, such as ext4")
-	}
 }
 
 // NumberedRows returns a table without ids, whose rows have the numbers from first to last.

@@ -262,7 +262,7 @@ var clientCalls = []call{
 	{"append", changesOne, "as forced"},
 	{"drop", clears, ""},
 	{"put_file", uploads, "as forced" + files},
-	{"put_folder", uploads, "as forced owner force_owner"},
+	{"put_folder", uploads, "as forced owner force_owner sync"},
 }
 
 var snipctlCalls = []call{
@@ -402,8 +402,8 @@ var exceptions = []exception{
 
 // These calls have no row, because they take no condition on stored documents.
 const (
-	httpOthers = `createDocument listCollections getCollection putCollection reembed reindex`
-	goOthers   = `CreateDocument UpdateDocument Import ImportDocuments NewBulkWriter
+	httpOthers = `syncFolder createDocument listCollections getCollection putCollection reembed reindex`
+	goOthers   = `SyncFolder CreateDocument UpdateDocument Import ImportDocuments NewBulkWriter
 		ListCollections GetCollection PutCollection Reembed Reindex
 		Close Endpoints Leader NewSession WithToken Live Ready NodeMetrics OpenAPI CreateToken Tokens RevokeToken
 		Status Members Identity AddMember RemoveMember PromoteMember TransferLeader DrainShard RemoveShard Snapshot

@@ -17,7 +17,7 @@ with snipdb.Client(sys.argv[1]) as db:
         request = json.loads(line)
         collection = db.collection(request["collection"])
         try:
-            stored = collection.put_folder(request["folder"], no_ignore=request["noIgnore"])
+            stored = collection.put_folder(request["folder"], no_ignore=request["noIgnore"], sync=request["sync"])
             result = {"report": repr(stored.skipped), "failed": False}
         except snipdb.PutManyError as refused:
             result = {"report": repr([(error.id, error.detail) for error in refused.errors]), "failed": True}

@@ -374,7 +374,7 @@ def test_a_file_waits_for_longer_than_a_node_does(monkeypatch: pytest.MonkeyPatc
     nodes = Nodes()
     use_clock(nodes, monkeypatch)
     stored = {"documents": 1, "snippets": 1, "ids": ["a.md"], "failed": 0}
-    responses = [httpx.Response(202, json=stored | {"replaced": True}), httpx.Response(200, json=stored)]
+    responses = [httpx.Response(202, json=stored | {"deleted": 1}), httpx.Response(200, json=stored)]
 
     def answer(_: httpx.Request) -> httpx.Response:
         nodes.now += 60  # a node's longest timeout
@@ -382,8 +382,7 @@ def test_a_file_waits_for_longer_than_a_node_does(monkeypatch: pytest.MonkeyPatc
 
     db = snipdb.Client(NODES, timeout=600)
     db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
-    with pytest.warns(RuntimeWarning, match="has replaced"):
-        db.collection("notes").put_file(b"text", name="a.md", wait="embedded")
+    assert db.collection("notes").put_file(b"text", name="a.md", wait="embedded").deleted == 1  # of the first response
     assert not responses
 
 

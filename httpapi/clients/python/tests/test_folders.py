@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import sys
 from pathlib import Path
@@ -50,38 +49,14 @@ def test_a_folder_that_git_ignores_entirely_gives_a_warning(notes: Any, tmp_path
 
 def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:
     write(tmp_path, {"a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n"})
-    with pytest.warns(RuntimeWarning, match="'c.csv' has replaced"), pytest.raises(snipdb.PutManyError) as refused:
+    with pytest.raises(snipdb.PutManyError) as refused:
         notes.put_folder(tmp_path)
     assert [(error.id, error.code) for error in refused.value.errors] == [("a.docx", "invalid_file")]
-    assert notes.get("r1").text == "two"
+    assert {doc.id: doc.text for doc in notes.list()} == {"r1": "one", "c.csv#r1": "two"}
 
 
 def rows(first: int, last: int) -> str:
     return "id,text\n" + "".join(f"r{n},row {n} after {first}\n" for n in range(first, last + 1))
-
-
-def test_records_with_the_same_ids_give_one_warning(notes: Any, tmp_path: Path) -> None:
-    write(tmp_path, {"a.csv": rows(1, 1100), "b.csv": rows(1100, 1101), "c.jsonl": '{"id":"r1050","text":"last"}'})
-    with pytest.warns(RuntimeWarning, match="'b.csv' has replaced documents of 'a.csv'.*'r1100'.*one of 2") as seen:
-        notes.put_folder(tmp_path)
-    assert len(seen) == 1
-    assert notes.get("r1050").text == "last"
-    with pytest.warns(RuntimeWarning, match="'d.csv' has replaced another text.*id_prefix"):
-        notes.put_file(rows(5, 6).encode(), name="d.csv")
-
-
-def test_records_of_different_owners_are_kept_apart(db: Any, tmp_path: Path) -> None:
-    def profiles(user: str, count: int) -> str:
-        owner = {"type": "user", "id": user}
-        return "\n".join(json.dumps({"id": f"p{n}", "content": f"{user} {n}", "owner": owner}) for n in range(count))
-
-    notes = db.collection(f"notes-{uuid4()}", embedder="local", ids="per_owner")
-    write(tmp_path, {"a.jsonl": profiles("ana", 1), "b.jsonl": profiles("bob", 500)})
-    notes.put_folder(tmp_path, wait="embedded")
-    assert notes.info().embedded == 501
-    write(tmp_path, {"c.jsonl": profiles("ana", 1)})
-    with pytest.warns(RuntimeWarning, match="'c.jsonl' has replaced documents of 'a.jsonl'.*'p0'"):
-        notes.put_folder(tmp_path)
 
 
 @pytest.mark.parametrize("call", ["put_file", "put_folder"])
@@ -95,45 +70,40 @@ def test_the_wait_covers_all_records_of_a_file(db: Any, tmp_path: Path, call: st
     assert notes.info().embedded == 2000
 
 
-def test_files_with_the_same_name_give_a_warning(notes: Any, endpoints: list[str], tmp_path: Path) -> None:
-    write(tmp_path, READMES)
-    first, second = (tmp_path / name for name in READMES)
-    notes.put_file(first)
-    first.write_text("A new version.")
-    notes.put_file(first)
-    with pytest.warns(RuntimeWarning, match="billing.*put_folder"):
-        assert notes.put_file(second).ids == ["README.md"]
-    with snipdb.Client(endpoints) as later:  # another run of the program
-        same = later.collection(notes.info().name)
-        with pytest.warns(RuntimeWarning, match="replaced another text"):
-            same.put_file(first)
-
-
-def test_bytes_with_the_same_name_give_a_warning(notes: Any) -> None:
-    notes.put_file(b"One.", name="r.md")
-    notes.put_file(b"One.", name="r.md")
-    notes.put_file(b"A new version.", name="r.md", sync=True)
-    with pytest.warns(RuntimeWarning, match="'r.md' has replaced another text"):
-        notes.put_file(b"Two.", name="r.md")
-
-
-def test_folders_with_the_same_paths_give_a_warning(notes: Any, endpoints: list[str], tmp_path: Path) -> None:
+def test_no_file_replaces_another_sources_text(notes: Any, tmp_path: Path) -> None:
     write(tmp_path, READMES)
     billing, shipping = tmp_path / "billing", tmp_path / "shipping"
-    notes.put_file(b"A single file.", name="README.md")
-    with pytest.warns(RuntimeWarning, match="replaced another text.*id_prefix"):
-        notes.put_folder(billing)
+    notes.put_file(billing / "README.md")
     write(billing, {"README.md": "A new version."})
     notes.put_folder(billing)
-    notes.put_folder(shipping, id_prefix="shipping/")
-    with pytest.warns(RuntimeWarning, match="shipping.*billing.*id_prefix"):
-        notes.put_folder(shipping)
-    with snipdb.Client(endpoints) as later:  # another run of the program
-        same = later.collection(notes.info().name)
-        write(shipping, {"README.md": "Trucks leave."})
-        same.put_folder(shipping, id_prefix="shipping/")
-        with pytest.warns(RuntimeWarning, match="replaced another text.*id_prefix"):
-            same.put_folder(billing)
+    for call, path in ((notes.put_file, shipping / "README.md"), (notes.put_folder, shipping)):
+        with pytest.raises(snipdb.Error, match="billing") as refused:
+            call(path)
+        assert (refused.value.code, notes.get("README.md").text) == ("source_conflict", "A new version.")
+    notes.put_folder(shipping, source=str(billing))
+    notes.put_file(b"Bytes are compared by their name.", name="README.md")
+    notes.put_file(shipping / "README.md", replace=True)
+    assert notes.get("README.md").text == "Parcels arrive."
+
+
+def test_a_folder_is_synced_only_on_request(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, {"a.md": "A", "b.md": "B", "d/c.md": "C", "t.csv": rows(1, 2), "logo.png": "x"})
+    notes.put_folder(tmp_path)
+    (tmp_path / "a.md").unlink()
+    notes.put_folder(tmp_path)
+    assert notes.count() == 5
+    write(tmp_path, {"t.csv": rows(1, 1)})
+    result = notes.put_folder(tmp_path, sync=True)
+    assert ([*result.files], result.unchanged, result.deleted, [*result.skipped]) == (["t.csv"], 2, 2, ["logo.png"])
+    with pytest.warns(RuntimeWarning, match="1 documents are held back"):
+        assert notes.put_folder(tmp_path, sync=True, skip=lambda path: path == "d").held_back == 1
+    assert notes.put_folder(tmp_path, sync=True, force=True, skip=lambda path: path == "d").deleted == 1
+    assert {doc.id for doc in notes.list()} == {"b.md", "r1"}
+
+
+def test_an_encoding_can_be_named(notes: Any) -> None:
+    notes.put_file("Łódź".encode("cp1250"), name="a.txt", encoding="windows-1250")
+    assert notes.get("a.txt").text == "Łódź"
 
 
 def test_empty_files_are_skipped(notes: Any, tmp_path: Path) -> None:

@@ -211,7 +211,7 @@ def test_files_and_split(notes: Any, tmp_path: Path) -> None:
 
 
 def test_a_shorter_file(notes: Any) -> None:
-    short = b"title,text\nr1,one\n"
+    short = b"id,text\nr1,one\n"
     notes.put_file(short + b"r2,two\nr3,three\n", name="rows.csv")
     kept = notes.put_file(short, name="rows.csv")
     assert (kept.stale, kept.deleted, notes.count()) == (2, 0, 3)

@@ -1,22 +1,22 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.refusesFile = exports.ignored = void 0;
+exports.sourceOf = exports.refusesFile = exports.ignored = void 0;
 exports.filesOf = filesOf;
-exports.nameClash = nameClash;
-exports.warnOfFolderClashes = warnOfFolderClashes;
+exports.describe = describe;
 const errors_js_1 = require("./errors.js");
 const gitignore_js_1 = require("./gitignore.js");
 const maxFileBytes = 64 << 20;
-const maxRemembered = 100_000;
 const packageFolders = ["node_modules", "site-packages"];
 exports.ignored = "named in .gitignore";
+const empty = "empty";
+const tooLarge = `larger than ${maxFileBytes >> 20} MiB; use snipctl import`;
 const fileFaults = [
     "dimension_mismatch", "document_too_large", "invalid_field", "invalid_file", "invalid_vector", "limit_exceeded",
-    "owner_conflict", "quota_exceeded",
+    "owner_conflict", "quota_exceeded", "source_conflict",
 ];
 const refusesFile = (error) => error instanceof errors_js_1.SnipdbError && (fileFaults.includes(error.code) || error.status === 413);
 exports.refusesFile = refusesFile;
-async function* filesOf(folder, { skip, noIgnore }, skipped) {
+async function filesOf(folder, { skip, noIgnore }, skipped) {
     const fs = builtin("node:fs/promises");
     if (!fs)
         throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
@@ -26,7 +26,8 @@ async function* filesOf(folder, { skip, noIgnore }, skipped) {
     const real = await fs.realpath(folder);
     const root = real.startsWith("/") ? real : real.replaceAll("\\", "/");
     const rootBytes = Buffer.byteLength(`${root}/`);
-    async function* files(parent, inherited) {
+    const found = [];
+    async function walk(parent, inherited) {
         const rules = noIgnore ? [] : inherited.concat(await readRules(parent));
         for (const entry of (await fs.readdir(parent, { encoding: "buffer" })).sort(Buffer.compare)) {
             const location = join(parent, entry);
@@ -48,21 +49,22 @@ async function* filesOf(folder, { skip, noIgnore }, skipped) {
                 skipped.set(name, "installed packages");
             }
             else if (info.isDirectory()) {
-                yield* files(location, rules);
+                await walk(location, rules);
             }
             else if (info.size === 0) {
-                skipped.set(name, "empty");
+                skipped.set(name, empty);
             }
             else if (info.size > maxFileBytes) {
-                skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
-                console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
+                skipped.set(name, tooLarge);
+                console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${tooLarge}`);
             }
             else {
-                yield { name, path, data: await fs.readFile(location) };
+                found.push([name, () => fs.readFile(location)]);
             }
         }
     }
-    yield* files(Buffer.from(root), await rulesAbove(root));
+    await walk(Buffer.from(root), await rulesAbove(root));
+    return new Map(found.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b))));
 }
 const builtin = (name) => (globalThis).process?.getBuiltinModule?.(name);
 function join(folder, name) {
@@ -91,27 +93,13 @@ async function readRules(folder, name = ".gitignore") {
         return [];
     return (0, gitignore_js_1.parseRules)(String(folder), await fs.readFile(location).catch(() => new Uint8Array()));
 }
-function nameClash(uploaded, { scope, name, path, doubt }) {
-    const key = JSON.stringify([...scope, name]);
-    const earlier = uploaded.get(key);
-    if (uploaded.size >= maxRemembered)
-        uploaded.clear();
-    if (path)
-        uploaded.set(key, path);
-    else
-        uploaded.delete(key);
-    if (!path || !earlier) {
-        if (!doubt)
-            return undefined;
-        return `${JSON.stringify(name)} has replaced another text with that name, or with the ids of its records`;
-    }
-    if (earlier === path)
-        return undefined;
-    const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
-    return `${one} was stored under the same name as ${other}, and replaces its documents`;
-}
-function warnOfFolderClashes(clashes, advice) {
-    const more = clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "";
-    if (clashes.length > 0)
-        console.warn(`snipdb: ${clashes[0]}${more}. ${advice}`);
+const sourceOf = (folder) => builtin("node:path").resolve(folder);
+exports.sourceOf = sourceOf;
+async function describe(paths, skipped) {
+    const files = [];
+    for (const [path, read] of paths)
+        files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(await read()).digest("hex") });
+    const left = [...skipped.keys()].filter((path) => skipped.get(path) !== empty);
+    const failed = left.filter((path) => skipped.get(path) === tooLarge);
+    return { files, skipped: left.filter((path) => skipped.get(path) !== tooLarge), failed };
 }

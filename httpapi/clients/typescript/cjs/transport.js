@@ -27,7 +27,6 @@ class Transport {
     #index = 0;
     #cluster = "";
     #warned = new Set();
-    uploaded = new Map();
     constructor(options) {
         if (!(options.timeout > 0))
             throw new TypeError(`snipdb: timeout is ${options.timeout}, not above 0 milliseconds`);
@@ -159,15 +158,13 @@ class Transport {
         }
     }
     #prepare({ method, path, query: given, body, type = "application/json", consistency, ...request }) {
-        const { write, wait, revision, absent, prefer } = request;
+        const { write, wait, revision, absent } = request;
         const query = new URLSearchParams(given);
-        const headers = { ...this.#headers };
+        const headers = { ...this.#headers, ...request.headers };
         if (body)
             headers["Content-Type"] = type;
         if ((0, values_js_1.revisionOf)(revision))
             headers["If-Match"] = `"${revision}"`;
-        if (prefer)
-            headers["Prefer"] = prefer;
         if (absent)
             headers["If-None-Match"] = "*";
         if (write)

@@ -10,7 +10,7 @@ const values_js_1 = require("./values.js");
 const waiting_js_1 = require("./waiting.js");
 const maxResultIDs = 1000;
 async function putFile(scope, file, options) {
-    const { idPrefix, idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, wait } = options;
+    const { idField, titleField, textFields, vectorField, ownerField, dates, decimals, sync, replace, wait } = options;
     if (typeof file !== "object")
         throw new TypeError("snipdb: a file is a Blob or bytes, such as readFile() returns");
     const name = options.name ?? (file).name;
@@ -19,7 +19,7 @@ async function putFile(scope, file, options) {
     const query = imposed(scope, options);
     const fields = textFields?.join(",");
     const parameters = (0, documents_js_1.toJSON)({
-        name, idPrefix, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync,
+        name, idField, titleField, textFields: fields, vectorField, ownerField, dates, decimals, sync, replace,
     });
     for (const [key, value] of Object.entries(parameters))
         if (value)
@@ -27,87 +27,94 @@ async function putFile(scope, file, options) {
     if (wait)
         query.set("all_ids", "true");
     const vectorWait = new waiting_js_1.VectorWait(scope, options);
-    const { result, refused, replaced, byOwner, reply } = await send(scope, file, query, options);
+    const { result, refused, byOwner, reply } = await send(scope, file, query, options);
     result.ids = result.ids.slice(0, maxResultIDs);
-    const doubt = replaced && !sync && !name.includes("/");
-    const place = [scope.name, query.get("owner_type"), query.get("owner_id")];
-    const clash = (0, folder_js_1.nameClash)(scope.transport.uploaded, { scope: place, name: (idPrefix ?? "") + name, doubt });
-    if (clash) {
-        console.warn(`snipdb: ${clash}. To keep files with the same name apart, use putFolder, or pass their paths as the name; ` +
-            "for records with the same ids, pass an idPrefix; for a new version, pass sync: true");
-    }
     await vectorWait.after(reply, byOwner);
     if (refused)
         throw refused;
     return result;
 }
 async function putFolder(scope, folder, options) {
-    const { skip, noIgnore, idPrefix, wait } = options;
-    const query = imposed(scope, options);
-    query.set("in_folder", "true");
-    query.set("all_ids", "true");
-    if (idPrefix)
-        query.set("id_prefix", idPrefix);
-    const stored = { documents: 0, files: new Map(), skipped: new Map() };
+    const { skip, noIgnore, sync, force, replace, wait, timeout, signal } = options;
+    if (force && !sync)
+        throw new TypeError("snipdb: force needs sync");
+    const common = imposed(scope, options);
+    const stored = { documents: 0, files: new Map(), skipped: new Map(), unchanged: 0, deleted: 0, heldBack: 0 };
+    const paths = await (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped);
+    const headers = { "X-Snipdb-Folder": encodeURI((0, folder_js_1.sourceOf)(folder)) };
+    if (sync && !common.has("source"))
+        common.set("source", (0, folder_js_1.sourceOf)(folder));
+    const listing = sync ? await (0, folder_js_1.describe)(paths, stored.skipped) : { failed: ([]) };
+    const compare = async (deletes) => {
+        const body = JSON.stringify({ ...listing, force, delete: deletes });
+        const request = { path: `${scope.path}/sync`, query: common, body, headers, timeout, signal };
+        return (await scope.settings.write({ method: "POST", slow: true, divisible: true, ...request })).body;
+    };
+    let plan = sync ? await compare(false) : { send: [...paths.keys()].map((path) => ({ path })) };
+    for (const name of plan.unknown ?? [])
+        stored.skipped.set(name, "its format is unknown");
+    stored.unchanged = paths.size - plan.send.length - (plan.unknown?.length ?? 0);
     const errors = [];
-    const fileOf = new Map();
     const written = [];
-    const place = [scope.name, query.get("owner_type"), query.get("owner_id")];
-    const clashes = [];
-    const idClashes = [];
-    for await (const { name, path, data } of (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped)) {
-        query.set("name", name);
-        let upload;
-        try {
-            upload = await send(scope, data, query, { ...options, wait: undefined });
+    try {
+        for (const { path: name, takes_over } of plan.send) {
+            const query = new URLSearchParams(common);
+            const own = { name, takes_over, in_folder: true, all_ids: true, sync, replace };
+            for (const [key, value] of Object.entries(own))
+                if (value)
+                    query.set(key, String(value));
+            const data = await (paths.get(name))();
+            try {
+                const { result, refused, byOwner } = await send(scope, data, query, { ...options, wait: undefined }, headers);
+                errors.push(...(refused?.errors ?? []));
+                if (refused)
+                    listing.failed.push(name);
+                stored.deleted += result.deleted;
+                stored.documents += result.documents;
+                if (result.documents > 0)
+                    stored.files.set(name, result);
+                else
+                    stored.skipped.set(name, result.notes.join("; ") || "it has no text");
+                for (const group of byOwner)
+                    written.push(group);
+            }
+            catch (error) {
+                if (!(0, folder_js_1.refusesFile)(error))
+                    throw error;
+                errors.push((0, errors_js_1.amended)(error, { id: name }));
+                listing.failed.push(name);
+            }
         }
-        catch (error) {
-            const changed = stored.documents > 0 || errors.some(({ outcome }) => outcome === "unknown");
-            if (!(0, folder_js_1.refusesFile)(error))
-                throw changed ? (0, errors_js_1.afterChanges)(error) : error;
-            errors.push((0, errors_js_1.amended)(error, { id: name }));
-            continue;
-        }
-        const { result, refused, replaced, byOwner } = upload;
-        errors.push(...(refused?.errors ?? []));
-        if (result.documents === 0) {
-            stored.skipped.set(name, result.notes.join("; ") || "it has no text");
-            continue;
-        }
-        stored.files.set(name, result);
-        stored.documents += result.documents;
-        const keys = byOwner.flatMap((group) => group.ids.map((id) => JSON.stringify([id, group.owner])));
-        const shared = keys.find((key) => fileOf.has(key));
-        if (shared !== undefined) {
-            const [id] = JSON.parse(shared);
-            const [one, other, example] = [name, fileOf.get(shared), id].map((text) => JSON.stringify(text));
-            idClashes.push(`${one} has replaced documents of ${other} with the same ids, such as ${example}`);
-        }
-        const doubt = replaced && !shared && !idPrefix;
-        const clash = (0, folder_js_1.nameClash)(scope.transport.uploaded, { scope: place, name: (idPrefix ?? "") + name, path, doubt });
-        if (clash)
-            clashes.push(clash);
-        for (const key of keys)
-            fileOf.set(key, name);
-        for (const group of byOwner)
-            written.push(group);
+        if (plan.missing?.length)
+            plan = await compare(true);
     }
-    if (stored.files.size === 0 && errors.length === 0 && [...stored.skipped.values()].includes(folder_js_1.ignored)) {
+    catch (error) {
+        const changed = stored.documents + stored.deleted > 0 || errors.some(({ outcome }) => outcome === "unknown");
+        throw changed ? (0, errors_js_1.afterChanges)(error) : error;
+    }
+    stored.deleted += plan.deleted ?? 0;
+    stored.heldBack = plan.held_back ?? 0;
+    const why = plan.notes?.join("; ");
+    if (stored.heldBack)
+        console.warn(`snipdb: ${stored.heldBack} documents are held back: ${why}. force deletes them`);
+    if (stored.files.size + stored.unchanged + errors.length === 0 && [...stored.skipped.values()].includes(folder_js_1.ignored)) {
         const advice = "To store what .gitignore names, pass noIgnore: true";
         console.warn(`snipdb: nothing of ${JSON.stringify(folder)} is stored. ${advice}`);
     }
-    (0, folder_js_1.warnOfFolderClashes)(clashes, "Unless that was an earlier version, give each folder its own idPrefix");
-    (0, folder_js_1.warnOfFolderClashes)(idClashes, "To keep both, use putFile with an idPrefix for each, or snipctl import");
     if (wait && stored.documents > 0)
         await new waiting_js_1.VectorWait(scope, options).poll(written);
     if (errors.length > 0)
-        throw new errors_js_1.PutManyError(errors, errors.length, stored.documents > 0);
+        throw new errors_js_1.PutManyError(errors, errors.length, stored.documents + stored.deleted > 0);
     return stored;
 }
-function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) {
+function imposed(scope, { owner, metadata, expiresAt, idPrefix, encoding, source }) {
     const query = (0, conditions_js_1.queryOf)({ owner }, scope.owner);
-    if (forceOwner || scope.forceOwner || (query.has("owner_id") && !ownerField))
-        query.set("force_owner", "true");
+    if (idPrefix)
+        query.set("id_prefix", idPrefix);
+    if (encoding)
+        query.set("encoding", encoding);
+    if (source !== undefined)
+        query.set("source", source);
     const fields = JSON.stringify((0, values_js_1.jsonOf)(metadata ?? {}, "metadata"));
     if (fields !== "{}")
         query.set("metadata", fields);
@@ -115,19 +122,22 @@ function imposed(scope, { owner, ownerField, forceOwner, metadata, expiresAt }) 
         query.set("expires_at", (0, values_js_1.jsonOf)(expiresAt, "expiresAt"));
     return query;
 }
-async function send(scope, file, query, { forceOwner, wait, timeout, signal }) {
+async function send(scope, file, query, { ownerField, forceOwner, wait, timeout, signal }, headers = {}) {
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
-        type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), timeout, signal,
+        type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), headers, timeout, signal,
     };
-    if (query.has("force_owner") && !forceOwner && !scope.forceOwner)
-        request.prefer = "handling=strict";
+    const isForced = forceOwner || scope.forceOwner;
+    if (isForced || (query.has("owner_id") && !ownerField))
+        query.set("force_owner", "true");
+    if (query.has("force_owner") && !isForced)
+        request.headers = { ...headers, Prefer: "handling=strict" };
     const reply = await scope.settings.write(request);
     const { body } = reply;
-    const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [], replaced } = body;
+    const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
     const result = { documents, snippets, ids, notes, stale, deleted };
     const refusal = (failure) => (0, errors_js_1.errorOf)(failure, failure.detail, { id: failure.id, outcome: "not_applied" });
     const refused = failed ? new errors_js_1.PutManyError(failures.map(refusal), failed, documents + deleted > 0) : undefined;
     const byOwner = body.by_owner ?? [{ ids }];
-    return { result, refused, replaced, byOwner, reply };
+    return { result, refused, byOwner, reply };
 }

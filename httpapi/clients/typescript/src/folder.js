@@ -2,16 +2,19 @@ import { SnipdbError } from "./errors.js";
 import { fromWindows1252, isIgnored, maxRulesBytes, parseRules } from "./gitignore.js";
 
 /** @import { Rule } from "./gitignore.js" */
+/** @typedef {() => Promise<Uint8Array>} Read */
 
 const maxFileBytes = 64 << 20; // what a node accepts
-const maxRemembered = 100_000; // paths of stored files
 const packageFolders = ["node_modules", "site-packages"];
-export const ignored = "named in .gitignore"; // a reason for skipping
+// These are reasons for skipping.
+export const ignored = "named in .gitignore";
+const empty = "empty";
+const tooLarge = `larger than ${maxFileBytes >> 20} MiB; use snipctl import`;
 
 // The codes with which a node refuses one file. After any other error, the next file would fare no better.
 const fileFaults = [
   "dimension_mismatch", "document_too_large", "invalid_field", "invalid_file", "invalid_vector", "limit_exceeded",
-  "owner_conflict", "quota_exceeded",
+  "owner_conflict", "quota_exceeded", "source_conflict",
 ];
 
 /**
@@ -22,14 +25,13 @@ export const refusesFile = (error) =>
   error instanceof SnipdbError && (fileFaults.includes(error.code) || error.status === 413);
 
 /**
- * Reads the files of a folder with their names, which are the ids that `snipctl import` gives them.
+ * Lists the files of a folder by their names, which are the ids that `snipctl import` gives them.
  *
  * @param {string} folder
  * @param {{ skip: ((path: string) => boolean) | undefined, noIgnore: boolean | undefined }} options
  * @param {Map<string, string>} skipped gets the reason for each file or folder that is left out
- * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
  */
-export async function* filesOf(folder, { skip, noIgnore }, skipped) {
+export async function filesOf(folder, { skip, noIgnore }, skipped) {
   const fs = builtin("node:fs/promises");
   if (!fs) throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
   if (typeof folder !== "string") throw new TypeError("snipdb: a folder is a path, as a string");
@@ -37,13 +39,14 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
   const real = await fs.realpath(folder);
   const root = real.startsWith("/") ? real : real.replaceAll("\\", "/"); // Windows takes slashes too
   const rootBytes = Buffer.byteLength(`${root}/`);
+  /** @type {[string, Read][]} */
+  const found = [];
 
   /**
    * @param {Uint8Array} parent a Buffer, because a name that isn't UTF-8 can't be opened as a string
    * @param {Rule[]} inherited
-   * @returns {AsyncGenerator<{ name: string, path: string, data: Uint8Array }, void, undefined>}
    */
-  async function* files(parent, inherited) {
+  async function walk(parent, inherited) {
     const rules = noIgnore ? [] : inherited.concat(await readRules(parent));
     for (const entry of (await fs.readdir(parent, { encoding: "buffer" })).sort(Buffer.compare)) {
       const location = join(parent, entry);
@@ -62,19 +65,21 @@ export async function* filesOf(folder, { skip, noIgnore }, skipped) {
       } else if (packageFolders.includes(String(entry)) && !noIgnore) {
         skipped.set(name, "installed packages");
       } else if (info.isDirectory()) {
-        yield* files(location, rules);
+        await walk(location, rules);
       } else if (info.size === 0) {
-        skipped.set(name, "empty");
+        skipped.set(name, empty);
       } else if (info.size > maxFileBytes) {
-        skipped.set(name, `larger than ${maxFileBytes >> 20} MiB; use snipctl import`);
-        console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${skipped.get(name)}`);
+        skipped.set(name, tooLarge);
+        console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${tooLarge}`);
       } else {
-        yield { name, path, data: await fs.readFile(location) };
+        found.push([name, () => fs.readFile(location)]);
       }
     }
   }
 
-  yield* files(Buffer.from(root), await rulesAbove(root));
+  await walk(Buffer.from(root), await rulesAbove(root));
+  // Of two records with one id, the first keeps it. So the order must be that of snipctl.
+  return new Map(found.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b))));
 }
 
 /**
@@ -134,35 +139,24 @@ async function readRules(folder, name = ".gitignore") {
 }
 
 /**
- * Returns a warning if the file that was just stored may have replaced another one with its name and prefix. The paths
- * tell, if this client has stored both. Otherwise `doubt` decides: the node has replaced another text, and nothing says
- * that the caller meant to.
+ * Returns the name that `snipctl import` gives to a folder as a source: its absolute path, with links unresolved.
  *
- * @param {Map<string, string>} uploaded see Transport
- * @param {{ scope: unknown[], name: string, path?: string, doubt: boolean }} file
+ * @param {string} folder
+ * @returns {string}
  */
-export function nameClash(uploaded, { scope, name, path, doubt }) {
-  const key = JSON.stringify([...scope, name]);
-  const earlier = uploaded.get(key);
-  if (uploaded.size >= maxRemembered) uploaded.clear();
-  if (path) uploaded.set(key, path);
-  else uploaded.delete(key);
-  if (!path || !earlier) {
-    if (!doubt) return undefined;
-    return `${JSON.stringify(name)} has replaced another text with that name, or with the ids of its records`;
-  }
-  if (earlier === path) return undefined;
-  const [one, other] = [path, earlier].map((text) => JSON.stringify(text));
-  return `${one} was stored under the same name as ${other}, and replaces its documents`;
-}
+export const sourceOf = (folder) => builtin("node:path").resolve(folder);
 
 /**
- * Warns once for all files of a folder that have replaced other documents for the same reason.
+ * Returns a folder as the route `sync` takes it. An empty file counts as missing.
  *
- * @param {string[]} clashes
- * @param {string} advice
+ * @param {Map<string, Read>} paths
+ * @param {Map<string, string>} skipped
  */
-export function warnOfFolderClashes(clashes, advice) {
-  const more = clashes.length > 1 ? ` (one of ${clashes.length} such files)` : "";
-  if (clashes.length > 0) console.warn(`snipdb: ${clashes[0]}${more}. ${advice}`);
+export async function describe(paths, skipped) {
+  const files = [];
+  for (const [path, read] of paths)
+    files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(await read()).digest("hex") });
+  const left = [...skipped.keys()].filter((path) => skipped.get(path) !== empty);
+  const failed = left.filter((path) => skipped.get(path) === tooLarge);
+  return { files, skipped: left.filter((path) => skipped.get(path) !== tooLarge), failed };
 }

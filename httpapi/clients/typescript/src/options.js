@@ -9,7 +9,9 @@ const counting = [...read, ...conditionNames, "owners"];
 const listing = [...counting, "order", "orderBy", "texts", "vectors", "partial", "onMissingShards", "limit", "cursor"];
 const ranking = ["ids", "limit", "minRelevance", "recency", "around", "now", "rerank", "neighbors", "understand"];
 const texts = ["vector", "vectors", "model", "split"];
-const upload = [...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix"];
+const upload = [
+  ...write, "owner", "forceOwner", "metadata", "expiresAt", "idPrefix", "encoding", "source", "replace", "sync",
+];
 const settings = ["embedder", "analyzer", "metric", "dimension", "approximate", "alpha", "rerank", "quota"];
 const operation = ["op", "id", "owner", "revision"];
 
@@ -42,9 +44,9 @@ const calls = {
   "append with create": [...write, ...texts, "create", "metadata"],
   putMany: write,
   putFile: [
-    ...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals", "sync",
+    ...upload, "name", "idField", "titleField", "textFields", "vectorField", "ownerField", "dates", "decimals",
   ],
-  putFolder: [...upload, "skip", "noIgnore"],
+  putFolder: [...upload, "skip", "noIgnore", "force"],
   batch: write,
   get: [...read, "vectors", "texts"],
   list: listing,

@@ -135,17 +135,16 @@ test("vectors from before a write are no progress", async (t) => {
   }
 });
 
-test("a file waits for longer than a node does", async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
+test("a file waits for longer than a node does", async () => {
   const stored = { documents: 1, snippets: 1, ids: ["a.md"], failed: 0 };
-  const responses = [json(202, { ...stored, replaced: true }), json(200, stored)];
+  const responses = [json(202, { ...stored, deleted: 1 }), json(200, stored)];
   const fetch = async () => {
     await new Promise((resolve) => setTimeout(resolve, 59_000));
     return responses.shift();
   };
   const notes = new Snipdb({ endpoints: "http://n1:8001", fetch, timeout: 600_000 }).collection("notes");
-  await run(notes.putFile(new File(["text"], "a.md"), { wait: "embedded" }));
-  assert.deepEqual([responses.length, warn.mock.callCount()], [0, 1]);
+  const { deleted } = await run(notes.putFile(new File(["text"], "a.md"), { wait: "embedded" }));
+  assert.deepEqual([responses.length, deleted], [0, 1]); // the result is that of the first response
 });
 
 test("twelve updates of a document are in each other's way once", async () => {

@@ -43,7 +43,7 @@ test("a folder is stored by paths", options, async (t) => {
   const notes = open({ ...ofAna, embedder: "local" });
   const result = await notes.putFolder(folder, { skip: (path) => path === "build", wait: "embedded" });
   assert.deepEqual([result.documents, ...result.files.keys()], [2, ...Object.keys(readmes)]);
-  assert.deepEqual([...result.skipped.keys()], [".env", "build", "key.pem", "loop"]);
+  assert.deepEqual([...result.skipped.keys()].sort(), [".env", "build", "key.pem", "loop"]);
   assert.deepEqual(await contents(notes), readmes);
   assert.equal((await notes.info()).embedded, 2);
 });
@@ -56,42 +56,15 @@ test("a folder that git ignores entirely gives a warning", options, async (t) =>
 });
 
 test("a bad file doesn't stop a folder", options, async (t) => {
-  const [notes, warnings] = [open(), warningsOf(t)];
+  const notes = open();
   const files = { "a.docx": "no archive", "b.csv": "id,text\nr1,one\n", "c.csv": "id,text\nr1,two\n" };
   const refused = { name: "PutManyError", id: "a.docx", code: "invalid_file" };
   await assert.rejects(notes.putFolder(await folderWith(t, files)), refused);
-  assert.deepEqual(await contents(notes), { r1: "two" });
-  assert.match(warnings.join(), /"c.csv" has replaced documents of "b.csv"/);
+  assert.deepEqual(await contents(notes), { r1: "one", "c.csv#r1": "two" });
 });
 
 const rows = (first, last) =>
   "id,text\n" + Array.from({ length: last - first + 1 }, (_, n) => `r${first + n},row ${n}\n`).join("");
-
-test("records with the same ids give one warning", options, async (t) => {
-  const [notes, warnings] = [open(), warningsOf(t)];
-  const files = { "a.csv": rows(1, 1100), "b.csv": rows(1100, 1101), "c.jsonl": '{"id":"r1050","text":"last"}' };
-  await notes.putFolder(await folderWith(t, files));
-  assert.equal(warnings.length, 1);
-  assert.match(warnings.pop(), /"b.csv" has replaced documents of "a.csv".*"r1100".*one of 2/);
-  assert.equal((await notes.get("r1050")).content, "last");
-  await notes.putFile(new File([rows(5, 6)], "d.csv"));
-  assert.match(warnings.join(), /"d.csv" has replaced another text.*idPrefix/);
-});
-
-test("records of different owners are kept apart", options, async (t) => {
-  const [notes, warnings] = [open({ embedder: "local", ids: "per_owner" }), warningsOf(t)];
-  const profiles = (user, length) =>
-    Array.from({ length }, (_, n) => ({ id: `p${n}`, content: `${user} ${n}`, owner: { type: "user", id: user } }))
-      .map((record) => JSON.stringify(record))
-      .join("\n");
-  const folder = await folderWith(t, { "a.jsonl": profiles("ana", 1), "b.jsonl": profiles("bob", 500) });
-  await notes.putFolder(folder, { wait: "embedded" });
-  assert.deepEqual(warnings, []);
-  assert.equal((await notes.info()).embedded, 501);
-  await writeFile(join(folder, "c.jsonl"), profiles("ana", 1));
-  await notes.putFolder(folder);
-  assert.match(warnings.join(), /"c.jsonl" has replaced documents of "a.jsonl".*"p0"/);
-});
 
 test("the wait covers all records of a file", options, async (t) => {
   warningsOf(t);
@@ -106,33 +79,34 @@ test("the wait covers all records of a file", options, async (t) => {
   }
 });
 
-test("files with the same name give a warning", options, async (t) => {
-  const [notes, warnings] = [open(), warningsOf(t)];
-  await notes.putFile(new File(["Refunds are paid."], "README.md"));
-  await notes.putFile(new File(["Refunds are paid."], "README.md"));
-  await notes.putFile(new File(["A new version."], "README.md"), { sync: true });
-  assert.deepEqual(warnings, []);
-  assert.deepEqual((await notes.putFile(new File(["Parcels arrive."], "README.md"))).ids, ["README.md"]);
-  assert.match(warnings.join(), /replaced another text.*putFolder/);
-});
-
-test("folders with the same paths give a warning", options, async (t) => {
-  const [notes, warnings] = [open(), warningsOf(t)];
+test("no file replaces another source's text", options, async (t) => {
+  const notes = open();
   const billing = await folderWith(t, { "README.md": "Refunds are paid." });
   const shipping = await folderWith(t, { "README.md": "Parcels arrive." });
-  const warningOf = async (call) => (await call, warnings.splice(0).join());
   await notes.putFolder(billing);
-  await writeFile(join(billing, "README.md"), "A new version.");
-  assert.equal(await warningOf(notes.putFolder(billing)), "");
-  await notes.putFile(new File(["A single file."], "README.md"), { sync: true });
-  assert.match(await warningOf(notes.putFolder(billing)), /replaced another text.*idPrefix/);
-  assert.equal(await warningOf(notes.putFolder(shipping, { idPrefix: "shipping/" })), "");
-  assert.match(await warningOf(notes.putFolder(shipping)), /under the same name as.*idPrefix/);
+  await assert.rejects(notes.putFolder(shipping), { code: "source_conflict", message: new RegExp(billing) });
+  assert.deepEqual(await contents(notes), { "README.md": "Refunds are paid." });
+  await notes.putFolder(shipping, { source: billing });
+  const file = new File([new Uint8Array([0xa3, 0xf3, 0x64, 0x9f])], "README.md");
+  await notes.putFile(file, { source: "other", replace: true, encoding: "windows-1250" });
+  assert.deepEqual(await contents(notes), { "README.md": "Łódź" });
+});
 
-  const later = new Snipdb({ endpoints }).collection(notes.name); // another run of the program
-  await writeFile(join(shipping, "README.md"), "Trucks leave.");
-  assert.equal(await warningOf(later.putFolder(shipping, { idPrefix: "shipping/" })), "");
-  assert.match(await warningOf(later.putFolder(billing)), /replaced another text.*idPrefix/);
+test("a folder is synced only on request", options, async (t) => {
+  const [notes, warnings] = [open(), warningsOf(t)];
+  const folder = await folderWith(t, { "a.md": "A", "b.md": "B", "d/c.md": "C", "t.csv": rows(1, 2), "logo.png": "x" });
+  await notes.putFolder(folder);
+  await rm(join(folder, "a.md"));
+  await notes.putFolder(folder);
+  assert.equal(await notes.count(), 5);
+  await writeFile(join(folder, "t.csv"), rows(1, 1));
+  const { files, unchanged, deleted, skipped } = await notes.putFolder(folder, { sync: true });
+  assert.deepEqual([...files.keys(), unchanged, deleted, ...skipped.keys()], ["t.csv", 2, 2, "logo.png"]);
+  const skip = (path) => path === "d";
+  assert.equal((await notes.putFolder(folder, { sync: true, skip })).heldBack, 1);
+  assert.match(warnings.join(), /1 documents are held back/);
+  assert.equal((await notes.putFolder(folder, { sync: true, force: true, skip })).deleted, 1);
+  assert.deepEqual(Object.keys(await contents(notes)).sort(), ["b.md", "r1"]);
 });
 
 test("empty files are skipped", options, async (t) => {

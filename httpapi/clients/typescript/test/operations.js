@@ -5,6 +5,7 @@ const notes = new Snipdb({ endpoints: process.argv[2] }).collection("typescript"
 await notes.put({ id: "a", content: "text", vector: [1] }, { wait: "embedded" });
 await notes.putMany([{ id: "b", content: "text" }]);
 await notes.putFile(new Blob(["text"]), { name: "c.txt" });
+await notes.putFolder(import.meta.dirname, { sync: true, skip: () => true });
 await notes.batch([{ op: "put", id: "d", content: "text" }]);
 await notes.append("a", "more");
 await notes.update("a", { title: "Title" });

@@ -128,7 +128,7 @@ test("files are stored, and long texts are split", options, async () => {
 test("sync deletes the rows that a file no longer has", options, async () => {
   const notes = new Snipdb({ endpoints }).collection(newName());
   const upload = async (rows, sync) => {
-    const { stale, deleted } = await notes.putFile(new File([`title,text\n${rows}`], "rows.csv"), { sync });
+    const { stale, deleted } = await notes.putFile(new File([`id,text\n${rows}`], "rows.csv"), { sync });
     return [stale, deleted, await notes.count()];
   };
   assert.deepEqual(await upload("r1,one\nr2,two\nr3,three\n"), [0, 0, 3]);

@@ -85,7 +85,7 @@ async function ownVectors(user) {
 
   await importFile(user);
   await answer(`A program makes the vectors of ${name}`, "Import");
-  await see(page, `1 document is in ${name}.`);
+  await see(page, `1 document was stored in ${name}.`);
 }
 
 async function embeddersVectors(user) {

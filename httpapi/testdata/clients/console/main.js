@@ -5,7 +5,7 @@
 // URL is a node that everybody may use, TOKEN-URL one that wants the token.
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { dropFolder, launch } from "./browser.js";
 import { check, complaints, open, see, shown } from "./pages.js";
@@ -68,14 +68,14 @@ await see(page, "0 of 4 files");
 for (let i = 0; i < 3; i++) await page.keyboard.press("Escape"); // the window stays while it imports
 await see(page, "0 of 4 files");
 answerImport();
-await see(page, "4 documents are in notes.");
+await see(page, "4 documents were stored in notes.");
 await see(page, "1 file left out");
 await check(page, "the result of the import");
 
 // Files with the same name, in one import and in a later one.
 await page.getByRole("dialog").getByRole("button", { name: "Close" }).click();
 await page.getByRole("dialog").waitFor({ state: "detached" });
-await api("PUT", "notes/docs/raft.md", { content: "Another file." });
+await api("PUT", "notes/docs/raft.md", { content: "Another file.", metadata: { _import: { file: "old.zip" } } });
 const namesakes = await page.evaluateHandle((texts) => {
   const data = new DataTransfer();
   for (const text of texts) data.items.add(new File([text], "raft.md"));
@@ -85,8 +85,11 @@ await page.dispatchEvent("main", "drop", { dataTransfer: namesakes });
 await see(page, "Only the last one is imported.");
 await page.getByLabel("Into the collection").fill("notes");
 await page.getByRole("button", { name: "Import 1 file" }).click();
-await see(page, "1 file replaced");
+await see(page, "1 file would replace other texts");
 await check(page, "the warnings of the import");
+assert.equal((await api("GET", "notes/docs/raft.md")).snippets[0].content, "Another file.");
+await page.getByRole("button", { name: "Replace the texts" }).click();
+await see(page, "1 document was stored in notes.");
 await page.getByRole("link", { name: "Open notes" }).click();
 await shown(page, "notes");
 assert.equal((await api("GET", "notes/docs/raft.md")).metadata.lang, "en");
@@ -400,7 +403,7 @@ await page.getByLabel("Choose files").setInputFiles({
 await page.getByLabel("Into the collection").fill("agents");
 await page.getByLabel("Each owner has its own ids").check();
 await page.getByRole("button", { name: "Import 1 file" }).click();
-await see(page, "3 documents are in agents.");
+await see(page, "3 documents were stored in agents.");
 await api("PUT", "agents", { quota: { documents: 5 } });
 await page.getByRole("link", { name: "Open agents" }).click();
 await see(page, "ids per owner · at most 5 documents for each owner");
@@ -506,7 +509,7 @@ await phone.getByText("This is local data").waitFor({ state: "detached" });
 // A file that has become shorter.
 await go(page, "#/", "Collections");
 for (const [rows, sync, result] of [
-  ["r1,one\nr2,two\n", false, "2 documents are in rows."],
+  ["r1,one\nr2,two\n", false, "2 documents were stored in rows."],
   ["r1,one\n", false, "1 document is still stored"],
   ["r1,one\n", true, "1 document was deleted."],
 ]) {
@@ -546,13 +549,31 @@ await check(page, "the import of a folder");
 await page.getByRole("button", { name: /^Import \d files/ }).click();
 await see(page, "Import finished");
 const report = await page.getByRole("dialog").innerText();
-assert.match(report, /1,002 documents are in tickets/);
-assert.match(report, /1 file replaced\s+\S+tickets.csv\s+It has replaced 2 documents .* of \S+tickets.csv/);
+assert.match(report, /1,004 documents were stored in tickets/);
 assert.match(report, /7 files left out/);
 assert.match(report, /project\/node_modules\s+It has installed packages/);
 assert.match(report, /project\/drafts\s+It is named in .gitignore/);
 assert.doesNotMatch(report, /ended early/);
-assert.equal((await api("GET", "tickets")).documents, 1002);
+assert.equal((await api("GET", "tickets")).documents, 1004);
+
+// The folder again, without one file, and with one that isn't UTF-8.
+await page.getByRole("button", { name: "Close" }).click();
+await page.getByRole("dialog").waitFor({ state: "detached" });
+rmSync("project/2025/tickets.csv");
+writeFileSync("project/pl.txt", Buffer.from([0xa3, 0xf3, 0x64, 0x9f]));
+await dropFolder(page, resolve("project"));
+await page.getByLabel("Into the collection").fill("tickets");
+await page.getByLabel("Delete documents that these files no longer have").check();
+await page.getByRole("button", { name: /^Import \d files/ }).click();
+await see(page, "The folder no longer has project/2025/tickets.csv.");
+assert.equal((await api("GET", "tickets")).documents, 1004);
+await page.getByRole("button", { name: "Delete", exact: true }).click();
+await see(page, "2 documents were deleted.");
+await check(page, "the choice of an encoding");
+await page.getByLabel("Encoding").selectOption("windows-1250");
+await page.getByRole("button", { name: "Import with this encoding" }).click();
+await see(page, "1,003 documents were stored in tickets.");
+assert.equal((await api("GET", "tickets/docs/project%2Fpl.txt")).snippets[0].content.split("\n")[0], "Łódź");
 
 // A tab that gets no animation frames, like a hidden one, is drawn all the same.
 const hidden = await open(browser, url);

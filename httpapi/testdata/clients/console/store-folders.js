@@ -27,11 +27,14 @@ for await (const line of createInterface({ input: process.stdin })) {
   // The button is disabled if all files are left out.
   if (await start.isEnabled()) {
     await start.press("Enter");
-    await dialog.getByText("Import finished").waitFor();
+    const [finished, agree] = [dialog.getByText("Import finished"), dialog.getByRole("button", { name: "Delete" })];
+    await finished.or(agree).waitFor();
+    if (await agree.isVisible()) await agree.click();
+    await finished.waitFor();
   }
   const report = await dialog.innerText();
   await page.keyboard.press("Escape");
   await dialog.waitFor({ state: "detached" });
-  console.log(JSON.stringify({ report, failed: /documents? refused|ended early|can't be imported/.test(report) }));
+  console.log(JSON.stringify({ report, failed: /documents? refused|would replace|ended early|can't be imported/.test(report) }));
 }
 await browser.close();

@@ -324,7 +324,7 @@ class FileResult(Result):
     stale: int = 0
     """How many documents of an earlier upload under this name are still stored, though the file no longer has them."""
     deleted: int = 0
-    """How many such documents sync=True has deleted."""
+    """How many such documents were deleted. Those with ids of their own need sync=True."""
 
 
 @dataclass(slots=True)
@@ -334,6 +334,12 @@ class FolderResult(Result):
     files: dict[str, FileResult] = field(default_factory=dict)
     skipped: dict[str, str] = field(default_factory=dict)
     """Why a file or a folder was left out."""
+    unchanged: int = 0
+    """How many files sync=True didn't have to send."""
+    deleted: int = 0
+    """How many documents were deleted, of missing files and of earlier versions."""
+    held_back: int = 0
+    """How many documents of missing files only force=True deletes."""
 
     @property
     def documents(self) -> int:

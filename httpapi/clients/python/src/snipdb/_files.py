@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
+from hashlib import sha256
 from pathlib import Path
+from typing import Any
 
-from ._cluster import Cluster, warn
+from ._cluster import warn
 from ._errors import Error
 from ._gitignore import Rule, is_ignored, read_rules, rules_above
 
 MAX_FILE_BYTES = 64 << 20  # what a node accepts
-MAX_REMEMBERED = 100_000  # paths of stored files
 PACKAGE_FOLDERS = ("node_modules", "site-packages")
-IGNORED = "named in .gitignore"  # a reason for skipping
+# These are reasons for skipping.
+IGNORED = "named in .gitignore"
+EMPTY = "empty"
+TOO_LARGE = f"larger than {MAX_FILE_BYTES >> 20} MiB; use snipctl import"
 
 # The codes with which a node refuses one file. After any other error, the next file would fare no better.
 FILE_FAULTS = (
     "dimension_mismatch", "document_too_large", "invalid_field", "invalid_file", "invalid_vector", "limit_exceeded",
-    "owner_conflict", "quota_exceeded",
+    "owner_conflict", "quota_exceeded", "source_conflict",
 )  # fmt: skip
 
 
@@ -29,10 +33,9 @@ def refuses_file(error: Error) -> bool:
 def _wrong_size(name: str, size: int) -> str | None:
     """Return why a file of this size isn't sent, if it isn't. Only a large one is worth a warning."""
     if size <= MAX_FILE_BYTES:
-        return None if size else "empty"
-    reason = f"larger than {MAX_FILE_BYTES >> 20} MiB; use snipctl import"
-    warn(f"{name!r} is left out, because it is {reason}")
-    return reason
+        return None if size else EMPTY
+    warn(f"{name!r} is left out, because it is {TOO_LARGE}")
+    return TOO_LARGE
 
 
 def _unique_name(raw_name: bytes, taken: set[str]) -> str:
@@ -81,26 +84,15 @@ def walk(
     return files(root, b"", rules_above(root))
 
 
-def name_clash(cluster: Cluster, scope: tuple[object, ...], name: str, path: Path | None, *, doubt: bool) -> str | None:
-    """Return a warning if the file that was just stored may have replaced another one with its name and prefix.
-
-    The paths tell, if this client has stored both. Otherwise `doubt` decides: the node has replaced another text, and
-    nothing says that the caller meant to.
-    """
-    earlier = cluster.uploaded.pop((*scope, name), None)
-    if len(cluster.uploaded) >= MAX_REMEMBERED:
-        cluster.uploaded.clear()
-    if path:
-        cluster.uploaded[(*scope, name)] = str(path.resolve())
-    if not path or not earlier:
-        return f"{name!r} has replaced another text with that name, or with the ids of its records" if doubt else None
-    if earlier == str(path.resolve()):
-        return None
-    return f"{str(path)!r} was stored under the same name as {earlier!r}, and replaces its documents"
+def source_of(folder: str | os.PathLike[str]) -> str:
+    """Return the name that `snipctl import` gives to a folder as a source: its absolute path, with links unresolved."""
+    return os.path.abspath(folder).encode(errors="replace").decode()  # noqa: PTH100
 
 
-def warn_of_folder_clashes(clashes: list[str], advice: str) -> None:
-    """Warn once for all files of a folder that have replaced other documents for the same reason."""
-    if clashes:
-        more = f" (one of {len(clashes)} such files)" if len(clashes) > 1 else ""
-        warn(f"{clashes[0]}{more}. {advice}")
+def describe(files: Mapping[str, Path], skipped: Mapping[str, str]) -> dict[str, list[Any]]:
+    """Return a folder as the route `sync` takes it. An empty file counts as missing."""
+    return {
+        "files": [{"path": name, "sha256": sha256(path.read_bytes()).hexdigest()} for name, path in files.items()],
+        "skipped": [name for name, reason in skipped.items() if reason not in (EMPTY, TOO_LARGE)],
+        "failed": [name for name, reason in skipped.items() if reason == TOO_LARGE],
+    }

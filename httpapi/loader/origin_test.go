@@ -1,4 +1,4 @@
-package ingest
+package loader
 
 import (
 	"slices"
@@ -24,8 +24,8 @@ func TestLinesAreRecordedOnlyIfThereIsRoom(t *testing.T) {
 	} {
 		item := importer.Item{Lines: c.lines}
 		importer.SetMetadata(&item.Doc, "note", strings.Repeat("x", c.metadataBytes))
-		origin{Source: "s"}.of(&item).addTo(&item.Doc)
-		if got := originOf(&wire.Document{Metadata: item.Doc.Metadata}); got.Source != "s" || got.Lines != c.want {
+		(&Source{ID: "s", Tracked: true}).Origin(&item).AddTo(&item.Doc)
+		if got := OriginOf(&wire.Document{Metadata: item.Doc.Metadata}); got.Source != "s" || got.Lines != c.want {
 			t.Errorf("%s: the source is %q, and the lines are %.40q", name, got.Source, got.Lines)
 		}
 	}

@@ -1,4 +1,4 @@
-package write
+package loader
 
 import (
 	"encoding/json"
@@ -6,20 +6,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // overlaid returns the metadata of a document whose file has own, in an upload whose request has given.
 func overlaid(t *testing.T, own, given string) string {
 	t.Helper()
-	var u upload
-	if err := json.Unmarshal([]byte(given), &u.file.Metadata); err != nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal([]byte(given), &fields); err != nil {
 		t.Fatal(err)
 	}
-	doc := importer.Document{First: wire.DocumentInput{Metadata: []byte(own)}}
-	u.overlay(&doc)
-	return strings.TrimSpace(string(doc.First.Metadata))
+	doc := wire.DocumentInput{Metadata: []byte(own)}
+	NewOverlay(fields).Apply(&doc)
+	return strings.TrimSpace(string(doc.Metadata))
 }
 
 func TestTheRequestsMetadataReplacesEverySpellingOfItsPaths(t *testing.T) {

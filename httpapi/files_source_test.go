@@ -1,0 +1,203 @@
+package httpapi
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+func TestNoUploadReplacesAnotherSourcesText(t *testing.T) {
+	n := startNode(t, nil)
+	for _, step := range []struct {
+		query, file string
+		status      int
+	}{
+		{"name=tickets.csv&source=/a", "id,text\n1,refund\n", 200},
+		{"name=products.csv&source=/a", "id,text\n2,toaster\n1,kettle\n", 409},
+		{"name=products.jsonl", `{"id":"1","content":"kettle"}`, 409},
+		{"name=tickets.csv&source=/b&sync=true", "id,text\n1,other\n", 409},
+		{"name=tickets.csv&source=/b&in_folder=true", "id,text\n1,other\n", 409},
+		{"name=tickets.csv", "id,text\n1,paid\n", 200},            // compared by the name alone
+		{"name=tickets.csv&source=/b", "id,text\n1,other\n", 409}, // it has kept its source
+		{"name=copy.csv&source=/b", "id,text\n1,paid\n", 200},
+		{"name=products.csv&replace=true", "id,text\n1,kettle\n", 200},
+		{"name=e.ndjson", `{"id":"1","snippets":[{"content":"exported"}]}`, 200},
+		{"name=tickets.csv&source=", "id,text\n1,refund\n", 400},
+	} {
+		a := n.want(t, step.status, nil, "POST", filesPath+"?"+step.query, step.file)
+		if step.status == 409 {
+			p := a.problem(t)
+			if p.Code != wire.CodeSourceConflict || p.Outcome != "not_applied" || !strings.Contains(p.Detail, `"/a"`) {
+				t.Errorf("%s: %+v", step.query, p)
+			}
+		}
+		n.wantIDs(t, "1")
+	}
+}
+
+func TestARefusalRevealsNoOtherOwnersSource(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=a.csv&source=/secret&owner_type=user&owner_id=ann", "id,text\n1,one\n")
+	p := n.want(t, 409, nil, "POST", filesPath+"?name=b.csv"+asGuest, "id,text\n1,two\n").problem(t)
+	if p.Code != wire.CodeOwnerConflict || strings.Contains(p.Detail, "secret") {
+		t.Errorf("%+v", p)
+	}
+}
+
+func TestFilesOfOneNameInTwoSourcesKeepTheirRows(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=t.csv&sync=true&source=a", "id,text\na1,one\na2,two\n")
+	n.upload(t, "name=t.csv&sync=true&source=b", "id,text\nb1,one\n")
+	n.upload(t, "name=t.csv&sync=true", "id,text\na1,one\n")
+	n.wantIDs(t, "a1 b1")
+}
+
+func TestAnUploadRecordsItsFileAndLines(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders = denseModel{} })
+	n.upload(t, "name=a.md", "# a\n"+strings.Repeat("qqq ", 50)+"\n\n# b\nText\n", wire.HeaderFolder, "/n%C3%B6tes")
+	var doc wire.Document
+	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
+	const want = `{"_import":{"file":"a.md","folder":"/nötes","lines":"2,2,5"}`
+	if !strings.HasPrefix(string(doc.Metadata), want) {
+		t.Errorf("%d snippets have %s", doc.SnippetCount, doc.Metadata)
+	}
+}
+
+// syncedFolder is a client of the route sync.
+type syncedFolder struct {
+	*node
+	t       *testing.T
+	query   string
+	headers []string
+	files   map[string]string
+}
+
+// sync takes the steps of a sync, and checks the files sent, and the documents deleted and held back.
+func (f *syncedFolder) sync(in wire.SyncInput, want string) {
+	f.t.Helper()
+	in.Files = []wire.SyncFile{}
+	for _, name := range slices.Sorted(maps.Keys(f.files)) {
+		hash := fmt.Sprintf("%x", sha256.Sum256([]byte(f.files[name])))
+		in.Files = append(in.Files, wire.SyncFile{Path: name, SHA256: hash})
+	}
+	compare := func() (plan wire.SyncResult) {
+		body, _ := json.Marshal(in)
+		f.want(f.t, 200, &plan, "POST", "/v1/collections/c/sync?"+f.query, string(body), f.headers...)
+		return plan
+	}
+	plan := compare()
+	sent := len(plan.Send)
+	for _, file := range plan.Send {
+		query := url.Values{"name": {file.Path}, "takes_over": {file.TakesOver}, "in_folder": {"true"}, "sync": {"true"}}
+		a := f.do(f.t, "POST", filesPath+"?"+query.Encode()+"&"+f.query, f.files[file.Path], f.headers...)
+		if a.status != 200 {
+			in.Failed = append(in.Failed, file.Path)
+		}
+	}
+	if len(plan.Missing) > 0 {
+		in.Delete = true
+		plan = compare()
+	}
+	if got := fmt.Sprintf("%d sent, %d deleted, %d held", sent, plan.Deleted, plan.HeldBack); got != want {
+		f.t.Fatalf("got %s, want %s: %+v", got, want, plan)
+	}
+}
+
+func TestTheRouteSync(t *testing.T) {
+	f := &syncedFolder{node: startNode(t, nil), t: t, query: "source=wiki", files: map[string]string{
+		"a.md": "A", "b.csv": "id,text\n1,one\n2,two\n", "c.csv": "id,text\n1,one\n", "logo.png": "x", "d/e.txt": "E",
+	}}
+	var plain wire.SyncInput
+	f.sync(plain, "4 sent, 0 deleted, 0 held")
+	f.wantIDs(t, "1 2 a.md c.csv#1 d/e.txt")
+	before := f.index
+	f.sync(plain, "0 sent, 0 deleted, 0 held")
+	if f.index != before {
+		t.Error("a repetition has written")
+	}
+
+	// A half-stored file is sent again, and added metadata stays.
+	f.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/2", "")
+	f.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/1", `{"metadata":{"tag":1}}`)
+	f.sync(plain, "1 sent, 0 deleted, 0 held")
+	f.want(t, 200, nil, "GET", "/v1/collections/c/docs/2", "")
+
+	// A renamed table gets its ids back, and the upload of one file leaves it in the sync.
+	f.files["z.csv"] = "id,text\n1,one\n"
+	delete(f.files, "b.csv")
+	f.upload(t, "name=a.md", "Edited")
+	delete(f.files, "a.md")
+	f.sync(plain, "1 sent, 2 deleted, 0 held")
+	f.wantIDs(t, "1 c.csv#1 d/e.txt")
+	if a := f.want(t, 200, nil, "GET", "/v1/collections/c/docs/1", ""); !strings.Contains(string(a.body), `"tag":1`) {
+		t.Errorf("the added metadata is lost: %s", a.body)
+	}
+
+	f.query += "&metadata=" + url.QueryEscape(`{"commit":2}`)
+	f.files["c.csv"] = "id,text\n"
+	f.sync(plain, "3 sent, 0 deleted, 0 held")
+	f.wantIDs(t, "1 d/e.txt")
+
+	// Files that are skipped, can't be read, or may have been renamed to one that fails, keep their documents.
+	delete(f.files, "c.csv")
+	delete(f.files, "d/e.txt")
+	f.sync(wire.SyncInput{Skipped: []string{"d"}}, "0 sent, 0 deleted, 1 held")
+	f.sync(wire.SyncInput{Failed: []string{"d"}, Force: true}, "0 sent, 0 deleted, 0 held")
+	f.files["f.txt"] = "E\x00"
+	f.sync(plain, "1 sent, 0 deleted, 1 held")
+	f.wantIDs(t, "1 d/e.txt")
+
+	f.files = map[string]string{"new.md": "Another folder"}
+	f.sync(plain, "1 sent, 0 deleted, 2 held")
+	f.sync(wire.SyncInput{Force: true}, "0 sent, 2 deleted, 0 held")
+}
+
+func TestTheRouteSyncHoldsBackManyFilesUnlessTheyAreRenamed(t *testing.T) {
+	f := &syncedFolder{node: startNode(t, nil), t: t, query: "source=wiki"}
+	for _, step := range []struct {
+		dir   string
+		files int
+		want  string
+	}{
+		{"a", 22, "22 sent, 0 deleted, 0 held"},
+		{"b", 22, "22 sent, 22 deleted, 0 held"},
+		{"b", 1, "0 sent, 0 deleted, 21 held"},
+		{"b", 2, "0 sent, 20 deleted, 0 held"},
+	} {
+		f.files = map[string]string{}
+		for i := range step.files {
+			f.files[fmt.Sprintf("%s/%d.md", step.dir, i)] = fmt.Sprint("Note ", i)
+		}
+		f.sync(wire.SyncInput{}, step.want)
+	}
+}
+
+func TestTheRouteSyncStaysWithItsOwnerAndPrefix(t *testing.T) {
+	n := startSecured(t)
+	root := []string{"Authorization", "Bearer " + rootToken}
+	guest := n.as(n.token(t, `{"role":"write","owner":{"type":"user","id":"guest"}}`))
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`, root...)
+	folders := []*syncedFolder{
+		{query: "source=wiki", headers: guest},
+		{query: "source=wiki", headers: root},
+		{query: "source=wiki&id_prefix=p/", headers: root},
+		{query: "source=wiki&owner_type=user&owner_id=ann", headers: root},
+	}
+	for _, f := range folders {
+		f.node, f.t, f.files = n.node, t, map[string]string{"a.md": "A", "b.md": "B"}
+		f.sync(wire.SyncInput{}, "2 sent, 0 deleted, 0 held")
+	}
+	n.want(t, 403, nil, "POST", "/v1/collections/c/sync?"+folders[3].query, `{"files":[],"delete":true}`, guest...)
+	n.want(t, 422, nil, "POST", "/v1/collections/c/sync?source=wiki", `{"delete":true,"force":true}`, guest...)
+	for _, f := range folders {
+		delete(f.files, "b.md")
+		f.sync(wire.SyncInput{}, "0 sent, 1 deleted, 0 held")
+	}
+}
