@@ -25,6 +25,8 @@ func TestNoConditionIsDroppedInSilence(t *testing.T) {
 		{"export c --updated-before 0001-01-01T00:00:00Z", "", "--updated-before is empty or zero"},
 		{"doc count c --owner u/a --filter=", "owner_id=a", ""},
 		{"import c - --owner=", "", "must be TYPE/ID"},
+		{"import c . --source=", "", "--source is empty"},
+		{"import c . --metadata=", "", "--metadata is empty"},
 		{"import c - --owner-field=", "", "--owner-field is empty"},
 		{"mcp --owner=", "", "must be TYPE/ID"},
 		{"mcp --owner u/a --owner u/b", "", "use --read-owner"},

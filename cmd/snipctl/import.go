@@ -157,9 +157,6 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	cmd.RunE = a.run(func(ctx context.Context, cl *client.Client, args []string) error {
 		fl.hasWindow = f.Changed("window")
 		fl.hasWait = f.Changed("wait")
-		if f.Changed("source") && fl.source == "" {
-			return usagef("--source is empty; give a name, or leave the flag out")
-		}
 		if !fl.hasWait {
 			fl.wait = terminal(a.stdout) && terminal(a.stderr)
 		}

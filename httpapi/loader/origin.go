@@ -51,11 +51,10 @@ type Origin struct {
 	Snippets int `json:"snippets,omitempty"`
 	// Fields has a hash of the name of each metadata field that came from the file.
 	Fields string `json:"fields,omitempty"`
-	// Hash is snipctl's: that of the file if the file is one document, and otherwise that of the document.
+	// Hash is that of the file. If snipctl finds several documents in a file, it is that of the document.
 	Hash string `json:"hash,omitempty"`
-	// Sum is an upload's hash of the file and its parameters, and Documents how many documents the file has.
-	Sum       string `json:"sum,omitempty"`
-	Documents int    `json:"documents,omitempty"`
+	// Documents is how many documents the file has. Only an upload records it, and computes Hash in its own way.
+	Documents int `json:"documents,omitempty"`
 	// Inode is written empty. Its absence shows a release that recorded no Fields.
 	Inode *string `json:"inode,omitempty"`
 	// Held is set on a document that 307f70b has held back.

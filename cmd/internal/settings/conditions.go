@@ -14,7 +14,7 @@ import (
 var conditionFlags = map[string]bool{
 	"owner": false, "owners": false, "read-owner": false, "owner-field": false, "filter": false, "metadata": false,
 	"created-since": false, "created-before": true, "updated-since": false, "updated-before": true,
-	"if-revision": true, "after": false, "after-owner": false,
+	"if-revision": true, "after": false, "after-owner": false, "source": false,
 	"role": false, "collection": false, "expires": true,
 	"cluster": false, "backup": false, "keep": false, "to-time": true, "to-index": true,
 }

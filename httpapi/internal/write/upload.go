@@ -124,7 +124,7 @@ type upload struct {
 	// metadata applies file.Metadata.
 	metadata loader.Overlay
 	source   *loader.Source
-	// parameters is the part of loader.Origin.Sum that doesn't depend on the file: see upload_sync.go.
+	// parameters is the part of loader.Origin.Hash that doesn't depend on the file: see upload_sync.go.
 	parameters string
 
 	// options make the keys of the file's documents.

@@ -114,7 +114,7 @@ func (u *upload) mark(docs []*importer.Document, added map[*importer.Document]ma
 		}
 		origin := u.source.Origin(u.itemOf(doc))
 		if origin.IsTracked() {
-			origin.Sum = sum
+			origin.Hash = sum
 			origin.Documents = len(keys) + len(u.items) - len(docs) // so that a file with failures is sent again
 		}
 		loader.KeepFields(&doc.First, added[doc])

@@ -21,7 +21,7 @@ import (
 )
 
 // A client syncs a folder in three steps: it asks which files to send, uploads them, and asks again with Delete. The
-// node keeps nothing in between. It compares each file with loader.Origin.Sum, which is the contentToken of the file
+// node keeps nothing in between. It compares each file with loader.Origin.Hash, which is the file's contentToken
 // followed by the hash of the upload's parameters. So a renamed file is recognised even if the parameters have changed.
 
 const (
@@ -51,7 +51,7 @@ func (f *File) hashParameters(window int) string {
 
 // storedFile is what the documents of one file say about it.
 type storedFile struct {
-	// sum and documents are those of loader.Origin. isMixed is set if the documents differ in them, or lack snippets.
+	// sum and documents are an upload's Hash and Documents. isMixed is set if the documents differ, or lack snippets.
 	sum       string
 	documents int
 	isMixed   bool
@@ -127,13 +127,16 @@ func (u *upload) readSource(ctx context.Context, listed map[string]string) (map[
 		if !u.source.Has(doc, &from) || !isListed && !from.IsTracked() {
 			return true
 		}
+		if from.Documents == 0 {
+			from.Hash = "" // it is snipctl's
+		}
 		file := stored[from.File]
 		if file == nil {
-			file = &storedFile{sum: from.Sum, documents: from.Documents}
+			file = &storedFile{sum: from.Hash, documents: from.Documents}
 			stored[from.File] = file
 		}
 		file.count++
-		file.isMixed = file.isMixed || from.Sum != file.sum || from.Snippets != doc.SnippetCount
+		file.isMixed = file.isMixed || from.Hash != file.sum || from.Snippets != doc.SnippetCount
 		file.hasOwnIDs = file.hasOwnIDs || !u.source.IsNamedAfter(doc.ID, from.File)
 		file.wasHeld = file.wasHeld || from.Held != ""
 		if !isListed {

@@ -83,6 +83,17 @@ func TestFlagsAndMessagesOfASync(t *testing.T) {
 	f.Has("paragraph.\nAnd", 1) // the file was split into two snippets, which Has joins with a newline
 }
 
+// A text file has no hash of snipctl's, so an upload that recorded none either would seem unchanged for ever.
+func TestASyncNoticesTheEditOfAnUploadedText(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	f := newFolder(t, "http://"+proctest.Start(t, proctest.Options{Nodes: 1}).Nodes[0].HTTPAddr, "c", t.TempDir())
+	nodetest.Request(t, "POST", f.URL()+"/files?name=a.txt&in_folder=true&source=notes", "Old")
+	f.Write("a.txt", "New")
+	f.Run("1 0 0 0", "--sync", "--source", "notes")
+	f.Want("a.txt=New")
+}
+
 func TestAWatchEndsWithCtrlC(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t, nodetest.Serve(t), "c", t.TempDir())
