@@ -16,12 +16,37 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Each short patch of a title stores all texts of its document again, and the flood as a whole several times the size
-// of a disk. One follower misses a part of the flood, and catches up during the rest.
+// Each short write stores most of a megabyte, and a flood as a whole several times the size of a disk. One follower
+// misses a part of the flood, and catches up during the rest.
 //
 //test:disk
-func TestAFloodOfTitlesLeavesNoFullDisk(t *testing.T) {
-	const chats, writers, patches = 20, 64, 1500
+func TestAFloodOfShortWritesLeavesNoFullDisk(t *testing.T) {
+	noise := func(size int) []byte {
+		b := make([]byte, size)
+		_, _ = rand.Read(b) // it never fails
+		return b
+	}
+	// An append stores the document's metadata again.
+	t.Run("appends", func(t *testing.T) {
+		document := func() any { return map[string]any{"metadata": map[string][]byte{"picture": noise(750_000)}} }
+		floodDisks(t, document, http.MethodPost, "/snippets", "content")
+	})
+	// A new title stores all texts of the document again.
+	t.Run("titles", func(t *testing.T) {
+		document := func() any {
+			texts := make([][]byte, 30)
+			for i := range texts {
+				texts[i] = noise(24_000)
+			}
+			return map[string]any{"content": texts}
+		}
+		floodDisks(t, document, http.MethodPatch, "", "title")
+	})
+}
+
+// floodDisks stores some documents, and sends many writes to a route below them. Each has one short field.
+func floodDisks(t *testing.T, document func() any, method, route, field string) {
+	const chats, writers, writes = 20, 64, 1500
 	const mark = 100 << 20 // the default for these disks
 	var disks []*proctest.Disk
 	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(mark)}
@@ -35,24 +60,18 @@ func TestAFloodOfTitlesLeavesNoFullDisk(t *testing.T) {
 	entrance := c.Leader()
 	chat := func(i int) string { return fmt.Sprint(docs, "/chat", i%chats) }
 	for i := range chats {
-		texts := make([][]byte, 30)
-		for i := range texts {
-			texts[i] = make([]byte, 24_000)
-			_, _ = rand.Read(texts[i]) // it never fails
-		}
-		body := map[string]any{"content": texts, "verbatim": true}
-		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), body, nil)
+		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), document(), nil)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), wayOutTimeout)
-	var flood sync.WaitGroup
-	defer flood.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	defer cancel()
 	var done atomic.Int64
 	for writer := range writers {
-		flood.Go(func() {
-			for done.Load() < patches && ctx.Err() == nil {
-				a, err := entrance.Do(ctx, http.MethodPatch, chat(writer), map[string]any{"title": rand.Text()},
+		running.Go(func() {
+			for done.Load() < writes && ctx.Err() == nil {
+				a, err := entrance.Do(ctx, method, chat(writer)+route, map[string]any{field: rand.Text()},
 					wire.HeaderIdempotencyKey, rand.Text())
 				switch {
 				case err != nil: // the node stays up, so the test has ended
@@ -68,9 +87,9 @@ func TestAFloodOfTitlesLeavesNoFullDisk(t *testing.T) {
 			}
 		})
 	}
-	awaitPatches := func(count int64) {
+	awaitWrites := func(count int64) {
 		t.Helper()
-		awaitWayOut(t, fmt.Sprint(count, " patches"), func() error {
+		awaitWayOut(t, fmt.Sprint(count, " writes"), func() error {
 			if leastFree() == 0 {
 				t.Fatal("a disk had no space left")
 			}
@@ -84,12 +103,12 @@ func TestAFloodOfTitlesLeavesNoFullDisk(t *testing.T) {
 	if absent == entrance {
 		absent = c.Nodes[1]
 	}
-	awaitPatches(patches / 5)
+	awaitWrites(writes / 5)
 	absent.Kill()
-	awaitPatches(patches / 2)
+	awaitWrites(writes / 2)
 	absent.Start()
-	awaitPatches(patches)
-	flood.Wait()
+	awaitWrites(writes)
+	running.Wait()
 	awaitEqualData(t, c)
 	t.Logf("the least free space was %d MiB", leastFree()>>20)
 	if leastFree() == 0 {
