@@ -16,14 +16,25 @@ type Result struct {
 	// Documents have their texts in Content, or in Snippets if they have vectors. A document may be too large for one
 	// write; see Item.Divide.
 	Documents []wire.DocumentInput `json:"documents"`
-	// Items are the items of Documents.
-	Items []Item `json:"-"`
 	// Failures are the records, or the files of an archive, that could not be read.
 	Failures []Failure `json:"failures,omitempty"`
 	// LeftOut is what the file has and the documents don't, sorted by What.
 	LeftOut []Omission `json:"left_out,omitempty"`
 	// Notes are sentences about decisions that the user may want to know of, such as the field that is taken as text.
 	Notes []string `json:"notes,omitempty"`
+
+	places []place // of Documents; whole items would double the memory of a table
+}
+
+type place struct {
+	path     string
+	lines    []int
+	exported bool
+}
+
+// Item returns one of Documents, with what an upload records of it.
+func (r *Result) Item(i int) Item {
+	return Item{Doc: r.Documents[i], Path: r.places[i].path, Lines: r.places[i].lines, Exported: r.places[i].exported}
 }
 
 // Failure is a part of a file that could not be read.
@@ -88,7 +99,7 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 				return nil, fmt.Errorf("%w: more than %d MiB", ErrResultTooLarge, maxBytes>>20)
 			}
 			result.Documents = append(result.Documents, item.Doc)
-			result.Items = append(result.Items, item)
+			result.places = append(result.places, place{item.Path, item.Lines, item.Exported})
 		}
 	}
 	for reason, n := range source.PassedOver {

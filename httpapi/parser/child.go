@@ -118,8 +118,8 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 			return message{}, err
 		}
 	}
-	for _, item := range file.Items {
-		if err := send(itemOf(item)); err != nil {
+	for i := range file.Documents {
+		if err := send(itemOf(file.Item(i))); err != nil {
 			return message{}, err
 		}
 	}
@@ -128,7 +128,6 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 
 // itemOf returns the item of a document, or its problem if it exceeds a limit.
 func itemOf(item importer.Item) Item {
-	item.Number = 0 // a failure has a number only if it can't be parsed
 	divided, err := item.Divide()
 	if err == nil && divided.Bytes > maxDocument {
 		err = fmt.Errorf("the document has more than %d MiB; use snipctl import", maxDocument>>20)
