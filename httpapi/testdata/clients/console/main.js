@@ -514,7 +514,7 @@ for (const [rows, sync, result] of [
   ["r1,one\n", true, "1 document was deleted."],
 ]) {
   await page.getByRole("button", { name: "Import files" }).click();
-  const file = { name: "rows.csv", mimeType: "text/csv", buffer: Buffer.from(`title,text\n${rows}`) };
+  const file = { name: "rows.csv", mimeType: "text/csv", buffer: Buffer.from(`id,text\n${rows}`) };
   await page.getByLabel("Choose files").setInputFiles(file);
   await page.getByLabel("Into the collection").fill("rows");
   if (sync) await page.getByLabel("Delete documents that these files no longer have").check();
@@ -534,14 +534,14 @@ const folder = {
   "drafts/plan.md": "A secret plan.",
   "node_modules/p/README.md": "A package.",
   ...Object.fromEntries(["a", "b"].map((id) => [`${id}.jsonl`, JSON.stringify({
-    id, content: "Beyond the quota.", owner: { type: "user", id: "ana" },
+    id, content: "Beyond the quota. ".repeat(40), owner: { type: "user", id: "ana" },
   })])),
 };
 for (const [name, text] of Object.entries(folder)) {
   mkdirSync(dirname(`project/${name}`), { recursive: true });
   writeFileSync(`project/${name}`, text);
 }
-await api("PUT", "tickets", { ids: "per_owner", quota: { bytes: 5 } });
+await api("PUT", "tickets", { ids: "per_owner", quota: { bytes: 500 } });
 await page.getByRole("dialog").waitFor({ state: "detached" });
 await dropFolder(page, resolve("project"));
 await page.getByLabel("Into the collection").fill("tickets");
