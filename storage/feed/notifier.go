@@ -36,7 +36,7 @@ func Deleted(collection string) Topic {
 }
 
 // Embedded returns the topic of an embedder's vectors for a collection. They are no changes of its feed.
-func Embedded(collection string) Topic { return Deleted(collection + "\x00vectors") }
+func Embedded(collection string) Topic { return Changed(collection+"\x00vectors", snippet.Owner{}) }
 
 // Topics returns all topics that concern the consumer of a feed.
 func Topics(collection string, owner snippet.Owner) []Topic {

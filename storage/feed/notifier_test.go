@@ -60,3 +60,10 @@ func TestACancelledSubscriberIsForgotten(t *testing.T) {
 		t.Error("subscribers are left after all have cancelled")
 	}
 }
+
+// Otherwise each batch of vectors might wake all consumers of another collection.
+func TestVectorsShareNoTopicWithDeletions(t *testing.T) {
+	if topic := Embedded("notes"); topic < firstChangeTopic {
+		t.Errorf("the topic is %d", topic)
+	}
+}
