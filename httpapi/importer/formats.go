@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/importer/internal/html"
@@ -145,14 +146,15 @@ func readParquet(in *input, yield func(record) bool) error {
 	return err
 }
 
-// parquetRecords returns the records of a row. It uses the row's Vector only in the usual case: the row has a text, and
-// that is its only vector. In any other case, the numbers may become metadata.
+// parquetRecords returns the records of a row. It uses the row's Vector only in the usual case: the row has a text and
+// no other vector, and no option names it. In any other case, the numbers may become metadata or text.
 func (in *input) parquetRecords(row *parquet.Row) []record {
 	if row.Vector == nil {
 		return in.topRecords(row.JSON, record{})
 	}
 	f, _ := jsonFields(row.JSON) // topRecords reports an error
-	if _, hasSnippets := f["snippets"]; in.Vector == "" && !hasSnippets && in.findText(f, hasText) {
+	isNamed := in.Vector != "" || slices.ContainsFunc(append([]string{in.ID, in.Title}, in.Text...), isVectorName)
+	if _, hasSnippets := f["snippets"]; !isNamed && !hasSnippets && in.findText(f, hasText) {
 		records := in.topRecords(row.JSON, record{})
 		var vectors []string
 		for name, v := range records[0].fields {

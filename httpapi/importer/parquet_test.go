@@ -3,6 +3,7 @@ package importer
 import (
 	"bytes"
 	"encoding/binary"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -98,6 +99,16 @@ func TestAParquetVectorIsNeverLostToItsStandIn(t *testing.T) {
 	} {
 		if got := remarked(t, "f.parquet", file); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	dir := writeFiles(t, t.TempDir(), "f.parquet", parquetOf(t, []one{{"x", []float64{0.5, 2, 3}}}))
+	for _, o := range []Options{{ID: "embedding"}, {Title: "embedding"}, {Text: []string{"text", "embedding"}}} {
+		source, err := Open(filepath.Join(dir, "f.parquet"), o)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := describe(source); !strings.Contains(got, "0.5") {
+			t.Errorf("with the id %q, the title %q and the texts %q: %s", o.ID, o.Title, o.Text, got)
 		}
 	}
 	long := parquetOf(t, slices.Repeat([]one{{"x", slices.Repeat([]float64{0.123456789}, 1536)}}, 200))
