@@ -4,6 +4,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -51,4 +52,25 @@ func TestImportsThatWaitForARateLimitHavePermitsOfTheirOwn(t *testing.T) {
 		_ = w.Close()
 	}
 	waitForPermits(0, 0)
+}
+
+func TestAnImportThatWaitsForItsVectorsHoldsNoPermit(t *testing.T) {
+	n := startNode(t, nil)
+	m := &command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{
+		PutCollection: &command.PutCollection{Embedder: new("e")},
+	}}
+	if _, err := n.apply(&command.Command{Op: &command.Command_Mutation{Mutation: m}, ProposedMs: 1}); err != nil {
+		t.Fatal(err)
+	}
+	w, response := n.openImport(t, "?wait=embedded&timeout=60s")
+	_, _ = io.WriteString(w, `{"id":"d","content":"x"}`+"\n")
+	_ = w.Close()
+	waitFor(t, "the permit", func() bool {
+		served, _ := n.server.gates[classBulk].Load()
+		return served == 0
+	})
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/d", "") // which ends the wait
+	if last := answersOf(t, response.Body)[1]; last.Status != 200 {
+		t.Errorf("the import has kept its permit until it gave up: %+v", last)
+	}
 }

@@ -44,6 +44,7 @@ func (w *importWait) await(ctx context.Context, limit time.Duration) {
 // finish waits for the remaining vectors, and reports the outcome in the import's last line.
 func (w *importWait) finish(ctx context.Context, last *wire.ImportResult) {
 	x := w.x
+	x.leave() // the few permits of its class are free for other imports and exports during the wait
 	// A short import answers within the request's timeout, as a put does. A long one has used that time up.
 	w.await(ctx, max(x.timeout-time.Since(w.began), x.timeout/2))
 	last.Warning = cmp.Or(last.Warning, x.write.Warning)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -45,5 +46,33 @@ func TestAnImportWaitsForItsVectors(t *testing.T) {
 	})
 	if last := lastLine("notes", "3s", 1); last.Status != http.StatusAccepted || last.Applied != 1 || last.Index != 0 {
 		t.Errorf("while the model fails: %+v", last)
+	}
+}
+
+//test:shards
+func TestAnImportWaitsForTheVectorsOfAllShards(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	options := newModelServer(t).cluster("words")
+	options.Nodes = 1
+	cluster := proctest.Start(t, options)
+	nodes := append(cluster.AddShard("b", 1), cluster.Nodes[0])
+	const lines = 100
+	for i, ids := range []string{"global", "per_owner"} {
+		c := "/v1/collections/" + ids
+		settings := wire.CollectionInput{Embedder: new("words"), IDs: &ids}
+		nodes[i].Must(http.StatusCreated, http.MethodPut, c, settings, nil)
+		var body bytes.Buffer
+		for k := range lines {
+			fmt.Fprintf(&body, `{"id":"d%d","content":"text %[1]d","owner":{"type":"user","id":"%[1]d"}}`+"\n", k)
+		}
+		var last wire.ImportResult
+		nodes[i].Must(http.StatusOK, http.MethodPost, c+"/import?wait=embedded&results=errors&timeout=60s",
+			body.Bytes(), &last, "Content-Type", wire.TypeNDJSON)
+		var got wire.Collection
+		nodes[1-i].Must(http.StatusOK, http.MethodGet, c+"?consistency=linearizable", nil, &got)
+		if last.Status != http.StatusOK || got.Embedded != lines {
+			t.Errorf("%s ids: %d of %d texts have a vector after %+v", ids, got.Embedded, lines, last)
+		}
 	}
 }
