@@ -433,7 +433,7 @@ def test_failed_update_holds_up_nobody(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(("takes_wait", "requests"), [(True, ["POST"]), (False, ["POST", "POST", "PUT", "GET", "GET"])])
-def test_put_many_polls_only_if_the_node_cannot_wait(takes_wait: bool, requests: list[str]) -> None:
+def test_put_many_polls_only_if_the_node_cannot_wait(*, takes_wait: bool, requests: list[str]) -> None:
     sent = []
 
     def answer(request: httpx.Request) -> httpx.Response:
@@ -449,3 +449,16 @@ def test_put_many_polls_only_if_the_node_cannot_wait(takes_wait: bool, requests:
     db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
     db.collection("notes").put_many([("n1", "text")], wait="embedded")
     assert sent == requests
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("length", [1, 3 << 20])  # a large document is put on its own
+def test_own_vectors_need_no_embedder_if_the_node_has_not_waited(length: int) -> None:
+    def answer(request: httpx.Request) -> httpx.Response:
+        if request.method == "POST":
+            return httpx.Response(200, text='{"status": 201, "revision": 7}\n{"done": true}\n')
+        return httpx.Response(200, json={"name": "notes", "id": "n1", "revision": 7})
+
+    db = snipdb.Client(NODES[0])
+    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
+    db.collection("notes").put_many([{"id": "n1", "text": "x" * length, "vectors": [0, 1]}], wait="embedded")

@@ -21,6 +21,7 @@ async function putMany(scope, docs, options) {
     await scope.settings.prepare().catch(errors_js_1.failBeforeWrite);
     const vectorWait = new waiting_js_1.VectorWait(scope, call);
     let changed = false;
+    let needsEmbedder = false;
     const fail = (error) => {
         throw changed ? (0, errors_js_1.afterChanges)(error) : error;
     };
@@ -42,7 +43,7 @@ async function putMany(scope, docs, options) {
         }
         size = 0;
         if (wait && !sending.hasWaited)
-            await vectorWait.poll(sent);
+            await vectorWait.poll(sent, needsEmbedder);
     };
     for await (const doc of docs) {
         let input;
@@ -76,6 +77,7 @@ async function putMany(scope, docs, options) {
         const line = JSON.stringify({ id, ...fields });
         if (waiting.length === maxImportLines || size + line.length > maxImportChars)
             await flush();
+        needsEmbedder ||= fields.snippets.some((text) => !("vector_base64" in text));
         waiting.push({ id, owner: fields.owner, line });
         size += line.length + 1;
     }

@@ -30,7 +30,7 @@ class VectorWait {
         this.#began = performance.now();
         return !this.#gaveUp;
     }
-    async poll(written) {
+    async poll(written, needsEmbedder = true) {
         if (this.#gaveUp)
             return false;
         const { name, settings, transport } = this.#scope;
@@ -41,6 +41,8 @@ class VectorWait {
         catch (error) {
             return this.#giveUp(error);
         }
+        if (!needsEmbedder)
+            return true;
         transport.warnOnce(`the collection "${name}" has no embedder, so its texts get no vectors and are found by their words ` +
             "only. To search by meaning, start the nodes with --model unless they have one, and run: " +
             `snipctl collection update ${name} --embedder local`);

@@ -39,6 +39,7 @@ export async function putMany(scope, docs, options) {
   await scope.settings.prepare().catch(failBeforeWrite);
   const vectorWait = new VectorWait(scope, call);
   let changed = false;
+  let needsEmbedder = false;
   /** @param {unknown} error */
   const fail = (error) => {
     throw changed ? afterChanges(error) : error;
@@ -57,7 +58,7 @@ export async function putMany(scope, docs, options) {
       waiting = waiting.slice(results.length);
     }
     size = 0;
-    if (wait && !sending.hasWaited) await vectorWait.poll(sent);
+    if (wait && !sending.hasWaited) await vectorWait.poll(sent, needsEmbedder);
   };
   for await (const doc of docs) {
     let input;
@@ -85,6 +86,7 @@ export async function putMany(scope, docs, options) {
     }
     const line = JSON.stringify({ id, ...fields });
     if (waiting.length === maxImportLines || size + line.length > maxImportChars) await flush();
+    needsEmbedder ||= fields.snippets.some((text) => !("vector_base64" in text));
     waiting.push({ id, owner: fields.owner, line });
     size += line.length + 1;
   }
@@ -95,8 +97,8 @@ export async function putMany(scope, docs, options) {
 }
 
 /**
- * Imports as many of `docs` as fit into `sending.maxChars`, and returns their results. If a proxy refuses the request as
- * too large, it sets the limit to half the request's size and returns no results, so that the caller tries again. If
+ * Imports as many of `docs` as fit into `sending.maxChars`, and returns their results. If a proxy refuses the request
+ * as too large, it sets the limit to half the request's size and returns no results, so that the caller tries again. If
  * the refused request had only one document, the refusal is that document's result.
  *
  * @param {Scope} scope

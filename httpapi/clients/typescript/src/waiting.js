@@ -64,8 +64,9 @@ export class VectorWait {
    * Waits for the vectors of writes for which no node has waited to the end.
    *
    * @param {OwnerIDs[]} written
+   * @param {boolean} needsEmbedder false if all texts came with vectors, which an embedder may still replace
    */
-  async poll(written) {
+  async poll(written, needsEmbedder = true) {
     // Once the call has given up, don't spend another timeout on each of its later writes.
     if (this.#gaveUp) return false;
     const { name, settings, transport } = this.#scope;
@@ -74,6 +75,7 @@ export class VectorWait {
     } catch (error) {
       return this.#giveUp(error);
     }
+    if (!needsEmbedder) return true;
     transport.warnOnce(
       `the collection "${name}" has no embedder, so its texts get no vectors and are found by their words ` +
         "only. To search by meaning, start the nodes with --model unless they have one, and run: " +

@@ -90,6 +90,20 @@ function slowEmbedder(stopsAt) {
   };
 }
 
+test("putMany's own vectors need no embedder if the node hasn't waited", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {}).mock;
+  const lines = '{"status":201,"revision":7}\n{"done":true}\n';
+  const fetch = (url) =>
+    new URL(url).pathname.endsWith("/import")
+      ? new Response(lines, { headers: { "Content-Type": "application/x-ndjson" } })
+      : json(200, { name: "notes" });
+  const notes = new Snipdb({ endpoints: ["http://n1:8001"], fetch }).collection("notes");
+  await notes.putMany([{ content: "tea", vector: [0, 1] }], { wait: "embedded" });
+  assert.equal(warn.callCount(), 0);
+  await notes.putMany([{ content: "tea" }], { wait: "embedded" });
+  assert.equal(warn.callCount(), 1);
+});
+
 for (const [call, args] of Object.entries(waiting)) {
   test(`${call} waits while there is progress, within the caller's timeout`, async (t) => {
     const warn = t.mock.method(console, "warn", () => {}).mock;

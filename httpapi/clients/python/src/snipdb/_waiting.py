@@ -64,7 +64,7 @@ class VectorWait:
         self._began = monotonic()
         return not self._gave_up
 
-    def poll(self, written: Iterable[OwnerIds]) -> Steps[bool]:
+    def poll(self, written: Iterable[OwnerIds], *, needs_embedder: bool = True) -> Steps[bool]:
         """Wait for the vectors of writes for which no node has waited to the end."""
         # Once the call has given up, don't spend another timeout on each of its later writes.
         if self._gave_up:
@@ -73,10 +73,11 @@ class VectorWait:
             embedder = yield from self._scope._settings.embedder()
         except Error as error:
             return self._warn(error.detail)
-        if not embedder:
+        if embedder:  # which may also replace the caller's vectors
+            return (yield from self._wait(written))
+        if needs_embedder:
             self._scope._settings.warn_of_no_embedder()
-            return False
-        return (yield from self._wait(written))
+        return not needs_embedder
 
     def _wait(self, written: Iterable[OwnerIds]) -> Steps[bool]:
         by_owner: dict[Owner | None, list[str]] = {}
