@@ -31,6 +31,7 @@ func TestBodyFormsReadWhatQueryFormsRead(t *testing.T) {
 	for _, c := range []struct{ get, post, body string }{
 		{"/docs?id=c&id=b", "/list", `{"ids":["c","b"]}`},
 		{"/docs?limit=1&" + inQuery, "/list?limit=1", inBody}, // with the same cursor
+		{"/docs?id=c&id=b&" + inQuery, "/list", `{"ids":["c","b"],"filter":` + filter + `}`},
 		{"/docs", "/list", `{}`},
 		{"/count?group_by=lang&" + inQuery, "/count?group_by=lang", inBody},
 		{"/export?after=a&" + inQuery, "/export?after=a", inBody},
@@ -50,7 +51,7 @@ func TestBodyFormsRefuseUnclearSelections(t *testing.T) {
 		{"/delete?updated_since=2020-01-01T00:00:00Z", `{"filter":null}`},
 		{"/delete?metadata.lang=en", `{"ids":[]}`},
 		{"/delete?metadata.lang=en", `{"ids":null}`},
-		{"/delete", `{"ids":["a"],"filter":{"lang":"en"}}`},
+		{"/delete", `{"ids":["a"],"filter":{}}`},
 		{"/delete?id=a", `{"ids":["b"]}`},
 		{"/delete", `{"ids":[` + strings.Repeat(`"a",`, snippet.MaxPage) + `"a"]}`},
 		{"/patch", `{"metadata":{"x":1}}`},

@@ -9,7 +9,7 @@ const MaxQueryBytes = 68 << 10
 // SelectionInput is the body of POST /v1/collections/{c}/list and /delete. It replaces the query parameters id and
 // filter.
 type SelectionInput struct {
-	// IDs names 1 to 1,000 documents. It can be combined with owners or an owner, but with no other condition.
+	// IDs names 1 to 1,000 documents. Any other condition narrows them down.
 	IDs []string `json:"ids,omitzero"`
 	// Filter selects documents by their metadata, as in a search.
 	Filter json.RawMessage `json:"filter,omitempty"`
