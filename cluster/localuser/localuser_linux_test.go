@@ -115,14 +115,18 @@ func TestAClosedSocketIsRefused(t *testing.T) {
 		})
 	}
 	t.Run("and root listens on its port", func(t *testing.T) {
-		client, accepted := connectAsNobody(t, "127.0.0.1", reset)
-		must(t, client.Close())
-		listener, err := net.Listen("tcp", accepted.RemoteAddr().String())
-		if err != nil {
-			t.Skip(err) // another test has got the port
+		for attempts := 1; ; attempts++ {
+			client, accepted := connectAsNobody(t, "127.0.0.1", reset)
+			must(t, client.Close())
+			listener, err := net.Listen("tcp", accepted.RemoteAddr().String())
+			if err != nil && attempts < 20 {
+				continue // another test has got the port
+			}
+			must(t, err)
+			wantRefusal(t, NewGuard(Options{}).Check(accepted), "is closed")
+			must(t, listener.Close())
+			return
 		}
-		defer listener.Close()
-		wantRefusal(t, NewGuard(Options{}).Check(accepted), "is closed")
 	})
 }
 
