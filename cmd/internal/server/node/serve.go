@@ -76,6 +76,7 @@ type server struct {
 	revisions       *revisions
 	embedderOptions map[string]embedder.Options // with the models that run in the process
 	reranker        httpapi.Reranker            // nil: none
+	diskLowBytes    uint64                      // --disk-low-bytes, or its default for this disk
 	modelMemory     int64                       // the estimated bytes of the models that run in the process
 
 	certs      *certs.Files // nil: no TLS
@@ -337,6 +338,7 @@ func (s *server) openStorage() (err error) {
 		return err
 	}
 	options.DiskLowBytes = int64(cmp.Or(s.config.DiskLowBytes, machine["disk-low-bytes"]))
+	s.diskLowBytes = uint64(options.DiskLowBytes)
 	// How a database handles a full disk is decided when it is opened.
 	s.stopSpace = storage.WaitForSpace(s.log, s.fatal)
 	if s.shared, err = storage.NewShared(options); err != nil {
