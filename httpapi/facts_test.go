@@ -172,12 +172,12 @@ func TestRecallWithNeighbors(t *testing.T) {
 	n.putLinked(t, 0, 1, "former", func(int) string { return "chat" })
 	for body, want := range map[string]string{
 		`{"text":"three"}`:                                  "[] three []",
-		`{"text":"three","neighbors":1}`:                    "[{1 0 0 two}] three [{3 0 0 four}]",
-		`{"text":"five","neighbors":2}`:                     "[{2 0 0 three} {3 0 0 four}] five []",
-		`{"text":"three","neighbors":1,"max_text_bytes":2}`: "[{1 0 0 tw}] th [{3 0 0 fo}]",
-		`{"text":"former","neighbors":1}`:                   "[] one [{1 0 0 two}]",
-		`{"ids":["chat"],"neighbors":1}`:                    "[] one [{1 0 0 two}]",
-		`{"neighbors":2}`:                                   "[] one [{1 0 0 two} {2 0 0 three}]",
+		`{"text":"three","neighbors":1}`:                    "[{1 0 0 0 two}] three [{3 0 0 0 four}]",
+		`{"text":"five","neighbors":2}`:                     "[{2 0 0 0 three} {3 0 0 0 four}] five []",
+		`{"text":"three","neighbors":1,"max_text_bytes":2}`: "[{1 0 0 0 tw}] th [{3 0 0 0 fo}]",
+		`{"text":"former","neighbors":1}`:                   "[] one [{1 0 0 0 two}]",
+		`{"ids":["chat"],"neighbors":1}`:                    "[] one [{1 0 0 0 two}]",
+		`{"neighbors":2}`:                                   "[] one [{1 0 0 0 two} {2 0 0 0 three}]",
 	} {
 		var out wire.RecallResult
 		n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
