@@ -95,7 +95,11 @@ func (s *shortener) shorten(object map[string]any) {
 
 // explain adds to a result's note what the result lacks.
 func (s *shortener) explain(note string) string {
-	n := notes{Note: beginning(note, s.partBytes)}
+	n := notes{Note: note}
+	// A long note has a sentence for each of many memories. Those about the whole call follow, so its end must stay.
+	if first := beginning(note, s.partBytes); len(note) > len(first)+minPartBytes {
+		n.Note = first + " […] " + strings.ToValidUTF8(note[len(note)-minPartBytes:], "")
+	}
 	if s.cutText {
 		n.note(`long texts were shortened, and have "partial": true`)
 	}

@@ -96,6 +96,21 @@ func TestWhatRememberAndForgetShowFits(t *testing.T) {
 	fitting[found](a, "forget", toolInput{"ids": last}, "also_deleted", "the rest of its text is gone")
 }
 
+func TestALongNoteKeepsItsLastWarnings(t *testing.T) {
+	m := newMemoryTest(t)
+	a := m.agent()
+	var operations []toolInput
+	var ids []string
+	for i := range 300 { // the note has a sentence for each
+		ids = append(ids, fmt.Sprintf("%0200d", i))
+		doc := toolInput{"content": []string{"hook", "rope"}}
+		operations = append(operations, toolInput{"op": "put_doc", "id": ids[i], "doc": doc})
+	}
+	m.request(http.StatusOK, http.MethodPost, m.path("/batch"), toolInput{"operations": operations}, nil)
+	ids = append(ids, a.replace("Green.", a.stores(toolInput{"text": "The crane is red."})))
+	fitting[found](a, "forget", toolInput{"ids": ids}, "all 2 passages", "[…]", "and are gone too")
+}
+
 func TestAReadOnlyServerAsksForNoWrite(t *testing.T) {
 	shares := func(o *mcpserver.Options) { o.ReadOwners = []wire.Owner{{Type: "team", ID: "t"}} }
 	a := newMemoryTest(t).agent(readOnly, ownedBy("a"), shares)
