@@ -84,6 +84,19 @@ func TestHitsNeighborsAndFactsHaveTheirLine(t *testing.T) {
 	check("/recall", around, 0, 0)
 }
 
+func TestAFactLacksTheBookkeepingOfAnImport(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", notes+"/docs/a", `{"content":"crane","metadata":{"path":"a.md",`+
+		`"_import":{"folder":"/home/ana","file":"a.md","lines":"3"},"_upload":"a.md","_upload_by":"user/ana"}}`)
+	for _, body := range []string{`{"text":"crane"}`, `{"ids":["a"]}`, `{"filter":{"_import.folder":"/home/ana"}}`} {
+		var found wire.RecallResult
+		n.want(t, 200, &found, "POST", notes+"/recall", body)
+		if fact := found.Facts[0]; string(fact.Metadata) != `{"path":"a.md"}` || fact.Line != 3 {
+			t.Errorf("%s: the fact has the line %d and the metadata %s", body, fact.Line, fact.Metadata)
+		}
+	}
+}
+
 func TestTheMetadataOfAnUploadKeepsItsPagesAndSlides(t *testing.T) {
 	n := startNode(t, nil)
 	const pages, slides = `["# Page 1\n\nhook","# Page 3\n\ncrane"]`, `["# Slide 1\n\nhook","# Slide 3\n\ncrane"]`

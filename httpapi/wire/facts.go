@@ -144,8 +144,8 @@ type Fact struct {
 	// Verbatim is true if remember stored the text, so that concatenating the snippets gives exactly that text.
 	// Otherwise the snippets are separate paragraphs.
 	Verbatim bool `json:"verbatim,omitempty"`
-	// Metadata is the document's metadata, without the internal fields for the text's hash and the links between
-	// versions.
+	// Metadata is the document's metadata, without the internal fields for the text's hash, the links between
+	// versions, and an import's bookkeeping.
 	Metadata  json.RawMessage `json:"metadata"`
 	CreatedAt Time            `json:"created_at"`
 	UpdatedAt Time            `json:"updated_at"`

@@ -3,6 +3,7 @@ package facts
 import (
 	"context"
 	"encoding/json"
+	"maps"
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -31,9 +32,9 @@ func (d *document) key() snippet.Key { return keyOf(d.ID, d.Owner) }
 func (d *document) fact(index int, text string) wire.Fact {
 	metadata := rawFields(d.Metadata)
 	verbatim := metadata[hashField] != nil
-	for _, name := range reservedFields {
-		delete(metadata, name)
-	}
+	maps.DeleteFunc(metadata, func(name string, _ json.RawMessage) bool {
+		return slices.Contains(reservedFields, name) || slices.Contains(originFields, name)
+	})
 	shown := encode(metadata)
 	place := snippet.PlaceOf(shown, text)
 	f := wire.Fact{

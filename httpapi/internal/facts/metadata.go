@@ -36,7 +36,8 @@ var (
 	// reservedFields are left out of results, and a caller can't set them.
 	reservedFields = []string{hashField, replacedByField, replacedTextField}
 	// originFields say which file a document came from. They must not be copied to another document, because the next
-	// sync of that file would delete that document as stale.
+	// sync of that file would delete that document as stale. Results lack them, because they go into prompts, and have
+	// paths of the importing machine.
 	originFields = []string{"_import", "_upload", "_upload_by"}
 	// fileFields describe an imported file. Other documents may have fields of their own with these names.
 	fileFields = []string{"path", "format", "converted_from", snippet.FileFormatField}

@@ -86,8 +86,10 @@ func TestRememberDoesNotReturnLargeMetadata(t *testing.T) {
 
 func TestAHitOfAFileHasItsLineAndNoBookkeeping(t *testing.T) {
 	m := newMemoryTest(t)
-	origin := toolInput{"folder": "/home/ana/shop", "file": "src/orders.py", "lines": "1,42", "hash": "0a1b"}
-	doc := toolInput{"content": []string{"def ship():", "def refund():"}, "metadata": toolInput{"_import": origin}}
+	origin := toolInput{"folder": "/home/ana", "file": strings.Repeat("shop/", 10_000) + "all.zip", "lines": "1,42"}
+	metadata := toolInput{"path": "src/orders.py", "_import": origin, "_upload": "all.zip", "_upload_by": "user/ana"}
+	doc := toolInput{"content": []string{"def ship():", "def refund():"}, "metadata": metadata}
 	m.request(http.StatusCreated, http.MethodPut, m.path("/docs/orders"), doc, nil)
-	m.agent(readOnly).must("search", toolInput{"query": "refund"}, `"file":"src/orders.py","line":42`, "!ana", "!0a1b")
+	fitting[found](m.agent(readOnly), "search", toolInput{"query": "refund"},
+		`"line":42`, `"metadata":{"path":"src/orders.py"}`, "!ana", "!all.zip")
 }
