@@ -189,7 +189,7 @@ func (v value) owner() *wire.Owner {
 			return nil
 		}
 	}
-	if len(f) == 0 {
+	if f["type"].text == "" { // other programs write {"id": …} too
 		return nil
 	}
 	return &wire.Owner{Type: f["type"].text, ID: f["id"].text}

@@ -116,10 +116,25 @@ func TestInvalidBytesRefuseTheWholeFile(t *testing.T) {
 	if _, err := textsOf("f.txt", "\x81\x8d", Options{Encoding: "windows-1252"}); !errors.Is(err, ErrEncoding) {
 		t.Errorf("bytes that the named encoding lacks: %v", err)
 	}
-	if got := read(t, "f.csv", "text\nx\x00\n", Options{}); !strings.Contains(got, "line 2 has a NUL character") {
-		t.Errorf("a NUL: got %s", got)
-	}
 	if _, err := textsOf("f.txt", "x", Options{Encoding: "klingon"}); err == nil {
 		t.Error("no error for an unknown encoding")
+	}
+}
+
+// SQL Server exports an empty string as NUL, and a crash leaves NUL characters in a log.
+func TestANULRefusesOnlyWhatMayBeUTF16(t *testing.T) {
+	for name, content := range map[string]string{
+		"f.csv":   "text,note\none,\x00\ntwo,x\n",
+		"f.jsonl": `{"text":"one"}` + "\n" + `{"text":"two"}` + "\n\x00\x00\n",
+	} {
+		if got, err := ReadFile(name, []byte(content), Options{}); err != nil || len(got.Documents) != 2 {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+	// The last is a Cyrillic word, in which only the line's end has a NUL.
+	for _, content := range []string{"a\x00\n\x00", "\x00a\x00\n", "\x14\x04\x30\x04\n\x00"} {
+		if _, err := textsOf("f.txt", content, Options{}); !errors.Is(err, ErrEncoding) {
+			t.Errorf("%q: %v", content, err)
+		}
 	}
 }

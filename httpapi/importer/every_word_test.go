@@ -48,7 +48,8 @@ func TestEveryWordIsStoredOrCounted(t *testing.T) {
 		"f.json": {`{"title":"§","id":"§","tags":["§"],"by":{"name":"§"},` +
 			`"blob":"§(fields "blob" around documents)` + long +
 			`","§":[{"title":"§","content":"§"},"§(strings in lists of documents)",{"role":"user","content":[` +
-			`{"type":"text","text":"§"},{"type":"tool_use","input":{"to":"§","list":["§"]}},` +
+			`{"type":"text","text":"§"},{"type":"tool_use","input":{"to":"§","list":["§"],` +
+			`"order_id":"§","role":"§","language":"§"}},` +
 			`{"type":"tool_result","content":[{"type":"text","text":"§"}]},` +
 			`{"type":"image","url":"data:§(pictures, links and signatures in messages)"}]}]}`},
 		"f.jsonl": {`{"§":{"text":"§"},"§":{"§":[{"text":"§"}]},"bo":{"n":"§(fields "bo" around documents)"}}` + "\n" +
@@ -147,6 +148,11 @@ func TestRecordsInheritFromWhatEnclosesThem(t *testing.T) {
 	if got, err := ReadFile("f.json", []byte(own), Options{}); err != nil || got.Documents[0].Owner.ID != "bo" {
 		t.Errorf("a message with an owner of its own: %+v, %v", got, err)
 	}
+	foreign := `{"owner":{"id":"ana"},"items":[{"text":"x"}]}`
+	got, err := ReadFile("f.json", []byte(foreign), Options{})
+	if err != nil || got.Documents[0].Owner != nil || !strings.Contains(string(got.Documents[0].Metadata), "ana") {
+		t.Errorf("another program's field \"owner\": %+v, %v", got, err)
+	}
 	other := Options{Owner: &wire.Owner{Type: "user", ID: "bo"}}
 	if _, err := ReadFile("f.json", []byte(`{`+ana+`,"messages":[{"text":"x"}]}`), other); err == nil {
 		t.Error("one owner has imported the chat of another")
@@ -195,7 +201,10 @@ func TestQuotationMarksMergeNoRows(t *testing.T) {
 			}
 		}
 	}
-	for _, table := range []string{"id,text\n1,\"Hello\nWell, yes\"\n", "id,text,n\n1,\"a, b\nc, d, e\nf, g\",2\n"} {
+	for _, table := range []string{
+		"id,text\n1,\"Hello\nWell, yes\"\n", "id,text,n\n1,\"a, b\nc, d, e\nf, g\",2\n",
+		"id\ttext\n1\t\"func f() {\n\ta()\n\tb()\n\tc()\n}\"\n", "id\ttext\n1\t\"Steps:\n\twash\n\tdry\"\n",
+	} {
 		got, err := ReadFile("f.csv", []byte(table), Options{})
 		if err != nil || len(got.Documents) != 1 || got.Failures != nil {
 			t.Errorf("a value of several lines in %q: %+v, %v", table, got, err)
@@ -203,8 +212,18 @@ func TestQuotationMarksMergeNoRows(t *testing.T) {
 	}
 }
 
+func TestNumbersInPartsOfMessagesAreCounted(t *testing.T) {
+	const message = `{"content":[{"text":"Done"},{"type":"tool_use","id":"t1","input":{"amount":250,"urgent":true}}]}`
+	got, err := ReadFile("f.json", []byte(message), Options{})
+	if err != nil || !slices.Equal(got.LeftOut, []Omission{{"attributes of parts of messages", 2}}) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}
+
 func TestWordsThatSearchesWouldMiss(t *testing.T) {
+	const call = `{"role":"assistant","content":[{"type":"tool_use","input":{"letter":"It rains in Lyon"}}]}`
 	for file, c := range map[string][2]string{
+		"f.json":  {`{"title":"Chat","messages":[{"role":"user","content":"x"},` + call + `]}`, "It rains in Lyon|"},
 		"f.jsonl": {`{"name":"Ana","observations":["Lives in Leeds","Vegan"]}`, "|Lives in Leeds⏎⏎Vegan|"},
 		"f.log":   {"step \x1b[1;31mfailed\x1b[0m\n", "|step failed|"},
 	} {

@@ -50,7 +50,8 @@ func (v value) textWith(r *report.Remarks) string {
 }
 
 var (
-	// partLabel matches the names of the members that only label a part.
+	// partLabel matches the names of the members that only label a part. Further inside, only a type is a label, because
+	// the arguments of a call may have any name.
 	partLabel = regexp.MustCompile(`(^|_)(type|id|role|language)$`)
 	// picture matches the address of a picture or a file that a message has in the place of words.
 	picture = regexp.MustCompile(`^(data:|[\w-]+://)\S*$`)
@@ -83,15 +84,15 @@ func partText(raw jsontext.Value, r *report.Remarks) string {
 		raw, _ = json.Marshal(object, json.Deterministic(true)) // can't fail: the members have just been parsed
 	}
 	var words []string
-	for name, other := range stringsIn(raw) {
+	for s := range scalarsIn(raw) {
 		switch {
-		case partLabel.MatchString(name) || other == "":
-		case picture.MatchString(other) || machineText.MatchString(other):
+		case partLabel.MatchString(s.name) && (s.depth == 1 || strings.HasSuffix(s.name, "type")), s.text == "":
+		case picture.MatchString(s.text) || machineText.MatchString(s.text):
 			r.LeaveOut("pictures, links and signatures in messages", 1)
-		case known != "" && !isProse(other, proseWords):
+		case !s.isString, known != "" && !isProse(s.text, proseWords):
 			r.LeaveOut("attributes of parts of messages", 1)
 		default:
-			words = append(words, other)
+			words = append(words, s.text)
 		}
 	}
 	if len(words) == 0 {
@@ -100,9 +101,16 @@ func partText(raw jsontext.Value, r *report.Remarks) string {
 	return strings.TrimLeft(text+"\n"+strings.Join(words, "\n"), "\n")
 }
 
-// stringsIn yields the strings of a JSON value at any depth, each with the name of its member, or "" in a list.
-func stringsIn(raw jsontext.Value) iter.Seq2[string, string] {
-	return func(yield func(name, text string) bool) {
+// scalar is a string, a number or a boolean inside a JSON value.
+type scalar struct {
+	name, text string // the name is that of its member, or "" in a list
+	depth      int
+	isString   bool
+}
+
+// scalarsIn yields the scalars of a JSON value at any depth.
+func scalarsIn(raw jsontext.Value) iter.Seq[scalar] {
+	return func(yield func(scalar) bool) {
 		name := ""
 		for dec := jsontext.NewDecoder(bytes.NewBuffer(raw)); ; {
 			token, err := dec.ReadToken()
@@ -113,7 +121,9 @@ func stringsIn(raw jsontext.Value) iter.Seq2[string, string] {
 				name = token.String()
 				continue
 			}
-			if token.Kind() == '"' && !yield(name, token.String()) {
+			kind := token.Kind()
+			isScalar := kind == '"' || kind == '0' || kind == 't' || kind == 'f'
+			if isScalar && !yield(scalar{name, token.String(), dec.StackDepth(), kind == '"'}) {
 				return
 			}
 			name = ""
@@ -131,11 +141,11 @@ func (v value) sentences() (found []string) {
 		return nil
 	}
 	hasProse := false
-	for name, text := range stringsIn(v.json) {
-		isSentence := isProse(text, proseWords)
+	for s := range scalarsIn(v.json) {
+		isSentence := s.isString && isProse(s.text, proseWords)
 		hasProse = hasProse || isSentence
-		if isSentence || name == "" && text != "" && !machineText.MatchString(text) {
-			found = append(found, text)
+		if isSentence || s.isString && s.name == "" && s.text != "" && !machineText.MatchString(s.text) {
+			found = append(found, s.text)
 		}
 	}
 	if !hasProse {

@@ -459,7 +459,7 @@ func (in *input) choose(rec *record) error {
 			delete(f, name)
 		}
 	}
-	if len(texts) == 0 && !rec.optional {
+	if len(texts) == 0 && (!rec.optional || f.isMessageWithoutText()) {
 		texts = in.guessText(rec)
 	} else {
 		// Some exports repeat the text in a second field.

@@ -384,6 +384,10 @@ func (in *input) readWholeTable(r *bufio.Reader, l *layout, yield func(record) b
 	size := 0 // of the rows, in bytes
 	isFirst := true
 	stopped := false
+	emit := func(rec record) bool {
+		stopped = !yield(rec)
+		return !stopped
+	}
 	flush := func() bool {
 		rec := in.textRecord("table", path.Base(in.path), above+"\n"+tabular.Markdown(rows), nil)
 		if !isFirst { // later parts get numbered ids
@@ -394,14 +398,9 @@ func (in *input) readWholeTable(r *bufio.Reader, l *layout, yield func(record) b
 		rows = rows[:1]
 		size = 0
 		isFirst = false
-		stopped = !yield(rec)
-		return !stopped
+		return emit(rec)
 	}
-	failed := func(rec record) bool {
-		stopped = !yield(rec)
-		return !stopped
-	}
-	err := in.readRows(r, l, failed, func(row []string, _ int) bool {
+	err := in.readRows(r, l, emit, func(row []string, _ int) bool {
 		rows = append(rows, row)
 		size += length(row) + len(" | ")*len(row)
 		return size < limit.MaxTextFile/2 || flush()

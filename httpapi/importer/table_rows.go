@@ -122,7 +122,8 @@ func (l *layout) hasStrayQuote(written []byte, row []string) (stray, linesFit bo
 func (l *layout) areAlike(top, cells []string, line []byte) bool {
 	isNumber := func(cell string) bool { return tabular.NumberOrDate.MatchString(strings.Trim(cell, `" `)) }
 	sameKind := func(a, b string) bool { return a == "" || b == "" || isNumber(a) == isNumber(b) }
-	if len(top) < 2 || !slices.EqualFunc(top, cells, sameKind) {
+	isIndented := top[0] != "" && len(cells) > 0 && cells[0] == "" // as code is, with tabs
+	if len(top) < 2 || isIndented || !slices.EqualFunc(top, cells, sameKind) {
 		return false
 	}
 	for i := range top {

@@ -98,9 +98,10 @@ type validator struct {
 func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
 	nDst, nSrc, err = encoding.UTF8Validator.Transform(dst, src, atEOF)
 	valid := dst[:nDst]
-	// UTF-16 and ISO-2022-JP can pass for UTF-8, but have these control characters.
-	for _, sign := range []string{"\x00", "\x1b$B"} {
-		valid, _, _ = bytes.Cut(valid, []byte(sign))
+	// Two encodings can pass for UTF-8. ISO-2022-JP has this escape, and UTF-16 a NUL by the end of its first line.
+	valid, _, _ = bytes.Cut(valid, []byte("\x1b$B"))
+	if at := bytes.IndexByte(valid, 0); at >= 0 && v.lines == 0 && !bytes.Contains(valid[:max(at-1, 0)], []byte("\n")) {
+		return 0, 0, fmt.Errorf("line 1 has a NUL character, as UTF-16 has; remove it, or %w", ErrInvalid)
 	}
 	if v.from != "" {
 		if at := bytes.IndexFunc(valid, isUnassigned); at >= 0 {
@@ -108,10 +109,7 @@ func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err 
 		}
 	}
 	v.lines += bytes.Count(valid, []byte("\n"))
-	switch {
-	case len(valid) < nDst && dst[len(valid)] == 0:
-		return 0, 0, fmt.Errorf("line %d has a NUL character; remove it, or %w", v.lines+1, ErrInvalid)
-	case len(valid) < nDst, errors.Is(err, encoding.ErrInvalidUTF8):
+	if len(valid) < nDst || errors.Is(err, encoding.ErrInvalidUTF8) {
 		return 0, 0, fmt.Errorf("line %d is not valid %s text; %w", v.lines+1, cmp.Or(v.from, "UTF-8"), ErrInvalid)
 	}
 	return nDst, nSrc, err
