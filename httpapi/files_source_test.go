@@ -179,6 +179,25 @@ func TestTheRouteSyncHoldsBackManyFilesUnlessTheyAreRenamed(t *testing.T) {
 	}
 }
 
+func TestAFileThatIsRenamedToAnUnknownFormatIsMissing(t *testing.T) {
+	f := &syncedFolder{node: startNode(t, nil), t: t, query: "source=wiki"}
+	f.files = map[string]string{"a.md": "A", "b.md": "B"}
+	f.sync(wire.SyncInput{}, "2 sent, 0 deleted, 0 held")
+	f.files = map[string]string{"a.md.part": "A", "b.md.part": "B"}
+	f.sync(wire.SyncInput{}, "0 sent, 0 deleted, 2 held")
+}
+
+func TestAClientsFolderGetsANameAndThenMoves(t *testing.T) {
+	f := &syncedFolder{node: startNode(t, nil), t: t, query: "source=/old", headers: []string{wire.HeaderFolder, "/old"}}
+	f.files = map[string]string{"a.md": "A", "b.md": "B"}
+	f.sync(wire.SyncInput{}, "2 sent, 0 deleted, 0 held")
+	f.query = "source=wiki"
+	f.sync(wire.SyncInput{}, "2 sent, 0 deleted, 0 held")
+	f.headers = []string{wire.HeaderFolder, "/new"}
+	delete(f.files, "b.md")
+	f.sync(wire.SyncInput{}, "0 sent, 1 deleted, 0 held")
+}
+
 func TestTheRouteSyncStaysWithItsOwnerAndPrefix(t *testing.T) {
 	n := startSecured(t)
 	root := []string{"Authorization", "Bearer " + rootToken}

@@ -51,7 +51,7 @@ func (f *File) hashParameters(window int) string {
 
 // storedFile is what the documents of one file say about it.
 type storedFile struct {
-	// sum and documents are an upload's Hash and Documents. isMixed is set if the documents differ, or lack snippets.
+	// sum and documents are an upload's Hash and Documents. isMixed is set if the documents differ, or lack anything.
 	sum       string
 	documents int
 	isMixed   bool
@@ -136,7 +136,8 @@ func (u *upload) readSource(ctx context.Context, listed map[string]string) (map[
 			stored[from.File] = file
 		}
 		file.count++
-		file.isMixed = file.isMixed || from.Hash != file.sum || from.Snippets != doc.SnippetCount
+		lacksName := from.Folder != u.source.Name // without it, the document isn't found after the folder has moved
+		file.isMixed = file.isMixed || from.Hash != file.sum || from.Snippets != doc.SnippetCount || lacksName
 		file.hasOwnIDs = file.hasOwnIDs || !u.source.IsNamedAfter(doc.ID, from.File)
 		file.wasHeld = file.wasHeld || from.Held != ""
 		if !isListed {
@@ -173,7 +174,9 @@ func findMissing(in *wire.SyncInput, listed map[string]string, stored map[string
 	skipped, failed := setOf(in.Skipped), setOf(in.Failed)
 	contents := map[string]bool{}
 	for file, content := range listed {
-		contents[content] = contents[content] || content != "" && !failed[file]
+		if content != "" && !failed[file] && importer.MayHaveDocuments(file) {
+			contents[content] = true
+		}
 	}
 	mayBeRenamed := map[string]string{} // by extension, a failed file that may be any missing one under a new name
 	for _, file := range in.Failed {
