@@ -94,6 +94,27 @@ func TestASyncNoticesTheEditOfAnUploadedText(t *testing.T) {
 	f.Want("a.txt=New")
 }
 
+func TestTheRouteSyncOnTwoShards(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	c := proctest.Start(t, proctest.Options{Nodes: 1})
+	url := "http://" + c.AddShard("b", 1)[0].HTTPAddr + "/v1/collections/c"
+	const files = 16 // enough to reach both shards
+	queries := []string{"source=wiki", "source=wiki&id_prefix=ann/&owner_type=user&owner_id=ann"}
+	for _, query := range queries {
+		for i := range files {
+			nodetest.Request(t, "POST", fmt.Sprintf("%s/files?in_folder=true&name=%d.md&%s", url, i, query), "Note")
+		}
+	}
+	for _, query := range queries {
+		response := nodetest.Request(t, "POST", url+"/sync?"+query, `{"files":[{"path":"0.md"}],"delete":true}`)
+		var result wire.SyncResult
+		if err := json.Unmarshal(response, &result); err != nil || result.Deleted != files-1 {
+			t.Errorf("%s: %s, %v", query, response, err)
+		}
+	}
+}
+
 func TestAWatchEndsWithCtrlC(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t, nodetest.Serve(t), "c", t.TempDir())
