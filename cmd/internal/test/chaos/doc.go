@@ -1,6 +1,6 @@
 // Package chaos runs a cluster of real processes through faults while clients
 // write and read (package workload), and checks that every promise was kept.
-// DESIGN.md lists the faults and the checkers.
+// DESIGN.md describes the faults and the checkers.
 //
 //	make test-chaos                          short runs with a fixed seed, with and without shards
 //	make chaos                               a short run with a random seed
