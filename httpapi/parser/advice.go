@@ -22,6 +22,7 @@ var forAPI = strings.NewReplacer(
 	"name the vectors' metric with --metric", "create the collection first, with the embedder \"\" and the metric",
 	"add --force-owner", "send force_owner=true",
 	"leave out --owner", "upload it for no owner",
+	"--exclude ", "", // a node reads no folder, so it never says this
 	" --text", " text_fields",
 	" --title", " title_field",
 	" --vector", " vector_field",
