@@ -116,6 +116,23 @@ func TestAPurgeNeedsRoomForACopy(t *testing.T) {
 }
 
 // RocksDB before 8.11 may fail to delete blob files when no table file refers to any blob file any more.
+// On a low disk, that compaction is the way out, and the purge's error says to try again.
+func TestAPurgeWithoutRoomCancelsNoOtherCompaction(t *testing.T) {
+	w := newFilled(t)
+	db, release := w.DB()
+	defer release()
+	w.leaveRoom(0)
+	compacted := make(chan error, 1)
+	go func() { compacted <- db.inTurn(t.Context(), db.rewriteVectors) }()
+	for len(compacted) == 0 {
+		if err := w.Purge(t.Context(), PurgeHooks{}); err == nil || !strings.Contains(err.Error(), "add disk space") {
+			t.Errorf("the purge returns %v", err)
+			break
+		}
+	}
+	must(t, <-compacted)
+}
+
 func TestAPurgeRemovesTheBlobFilesOfTheLastVectors(t *testing.T) {
 	for name, deleteAll := range map[string]func(w *filled){
 		"each document": func(w *filled) { w.deleteEvery(1) },
