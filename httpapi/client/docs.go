@@ -39,7 +39,7 @@ func (c *Client) PutDocument(
 	ctx context.Context, coll, id string, in wire.DocumentInput, opts ...WriteOption,
 ) (*wire.Document, Meta, error) {
 	in.ID = ""
-	return write[wire.Document](ctx, c, http.MethodPut, docPath(coll, id), in, opts)
+	return c.writeDocument(ctx, http.MethodPut, coll, docPath(coll, id), in, opts)
 }
 
 // CreateDocument creates a document. If in has no ID, the node assigns one; the
@@ -211,7 +211,7 @@ func (c *Client) ListSnippets(
 func (c *Client) PutSnippet(
 	ctx context.Context, coll, id string, index int, in wire.SnippetInput, opts ...WriteOption,
 ) (*wire.Snippet, Meta, error) {
-	return write[wire.Snippet](ctx, c, http.MethodPut, snippetPath(coll, id, index), in, opts)
+	return c.writeSnippet(ctx, &request{method: http.MethodPut, path: snippetPath(coll, id, index)}, in, opts)
 }
 
 // PutVector sets the vector of one snippet. Use PutEmbeddings or PutVectors to set

@@ -36,6 +36,8 @@ func TestNoCallerGetsAnIncompleteResponse(t *testing.T) {
 	errs := map[string]error{}
 	_, _, errs["a deleted document"] = cl.PatchDocument(ctx, "c", "gone", wire.DocumentPatch{})
 	_, _, errs["a snippet"] = cl.PatchSnippet(ctx, "c", "d", 0, wire.SnippetPatch{})
+	_, _, errs["a put of a snippet"] = cl.PutSnippet(ctx, "c", "d", 0, wire.SnippetInput{})
+	_, _, errs["a put"] = cl.PutDocument(ctx, "c", "gone", wire.DocumentInput{})
 	_, _, errs["a vector"] = cl.PutVector(ctx, "c", "d", 0, "", []float32{1})
 	_, _, errs["remember"] = cl.Remember(ctx, "c", wire.RememberInput{Text: "A fact."})
 	_, _, errs["forget"] = cl.Forget(ctx, "c", wire.ForgetInput{IDs: []string{"d"}})
