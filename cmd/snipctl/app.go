@@ -105,7 +105,7 @@ func (a *app) client() (*client.Client, error) {
 }
 
 func (a *app) clientOptions() client.Options {
-	// By the second product, a node tells this snipctl from older ones, which can't import embedded_by.
+	// By the second product, a node knows that this snipctl understands an incomplete response.
 	agent := "snipctl/" + version + " snipdb-go/0.2"
 	return client.Options{
 		Token: a.token, CertsDir: a.certsDir, Timeout: a.timeout, UserAgent: agent, OnWarning: a.warn,
