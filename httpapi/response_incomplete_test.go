@@ -201,6 +201,16 @@ func TestAReplayAfterAPurgeSaysNothingUntrue(t *testing.T) {
 	}
 }
 
+// Julep's response can't leave the id out.
+func TestAPurgedCreationInJulepsAPIInventsNoID(t *testing.T) {
+	const path, doc = "/julep/users/ann/docs", `{"title":"A trip","content":["Hello."]}`
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "POST", path, doc, wire.HeaderIdempotencyKey, "k")
+	n.do(t, "DELETE", "/v1/collections/julep", "")
+	n.purgeResults(t)
+	n.want(t, 504, nil, "POST", path, doc, wire.HeaderIdempotencyKey, "k")
+}
+
 // The retry of a forget plans its operations anew, so their ids say nothing about the items of the stored result.
 func TestAPurgedForgetNamesOnlyWhatItKnows(t *testing.T) {
 	const c, request = "/v1/collections/c", `{"ids":["a","b","missing"]}`

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -65,6 +66,7 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 		return nil, err
 	}
 	owner := &wire.Owner{Type: o.Scope.Type, ID: o.Scope.ID}
+	o.HasNewID = true
 	id, err := o.NewID(owner)
 	if err != nil {
 		return nil, err
@@ -86,6 +88,10 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 		return nil, err
 	}
 	stored := result.GetDocument()
+	if stored.Key() == "" { // Julep's response can't leave the id out
+		const detail = "an earlier attempt has created the document, which was then deleted, and its id purged"
+		return nil, &contract.OutcomeUnknownError{Cause: errors.New(detail), Detail: detail}
+	}
 	return &Created{
 		doc: doc{
 			ID:        stored.Key().ID(),
