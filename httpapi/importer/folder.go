@@ -43,13 +43,9 @@ func listFolder(dir string, o *Options, passedOver map[string]int) ([]File, erro
 	if !o.NoIgnore {
 		ignored = rulesAbove(dir)
 	}
-	excluded := ignoreRules{}
-	for _, pattern := range o.Exclude {
-		rule, ok := parseIgnoreRule(strings.TrimPrefix(pattern, "./"))
-		if !ok {
-			return nil, fmt.Errorf("--exclude %q is no pattern of a .gitignore, such as *.log or /drafts/", pattern)
-		}
-		excluded[dir] = append(excluded[dir], rule)
+	excluded, err := o.exclusions(dir)
+	if err != nil {
+		return nil, err
 	}
 	found := []File{}
 	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {

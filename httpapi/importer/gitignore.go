@@ -2,6 +2,7 @@ package importer
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -43,6 +44,33 @@ func rulesAbove(dir string) ignoreRules {
 			return ignoreRules{} // it is in no repository
 		}
 	}
+}
+
+// exclusions returns the rules of Options.Exclude for the folder with this absolute path.
+func (o *Options) exclusions(dir string) (ignoreRules, error) {
+	rules := ignoreRules{}
+	for _, pattern := range o.Exclude {
+		rule, ok := parseIgnoreRule(strings.TrimPrefix(pattern, "./"))
+		if !ok {
+			return nil, fmt.Errorf("--exclude %q is no pattern of a .gitignore, such as *.log or /drafts/", pattern)
+		}
+		rules[dir] = append(rules[dir], rule)
+	}
+	return rules, nil
+}
+
+// archiveRoot stands for the folder in which the paths of an archive's files begin.
+const archiveRoot = string(filepath.Separator)
+
+// matchInArchive reports whether a file of an archive, or a folder above it, is ignored.
+func (r ignoreRules) matchInArchive(name string) bool {
+	file := filepath.Join(archiveRoot, name)
+	for at := file; len(r) > 0 && at != filepath.Dir(at); at = filepath.Dir(at) {
+		if r.match(at, at != file) {
+			return true
+		}
+	}
+	return false
 }
 
 // maxIgnoreFile is the size of the largest .gitignore that is read, in bytes.

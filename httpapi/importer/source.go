@@ -185,6 +185,9 @@ func Open(name string, o Options) (Source, error) {
 		return Source{}, err
 	}
 	f := newFiles(o)
+	if f.excluded, err = o.exclusions(archiveRoot); err != nil {
+		return Source{}, err
+	}
 	if !info.IsDir() {
 		f.single = true
 		f.total = info.Size()
@@ -237,8 +240,9 @@ func (e *stickyEOFReader) Read(b []byte) (n int, err error) {
 // files reads one input, which may have several files.
 type files struct {
 	Options
-	single     bool   // the input is one file, and no archive
-	folder     []File // nil if the input is not a folder
+	single     bool        // the input is one file, and no archive
+	folder     []File      // nil if the input is not a folder
+	excluded   ignoreRules // for the files of archives
 	passedOver map[string]int
 	remarks    report.Remarks
 	total      int64        // bytes; 0 if that is not known
@@ -524,6 +528,8 @@ func (f *files) inArchive(name string, regular bool, depth int, r io.Reader) err
 	switch {
 	case slices.ContainsFunc(strings.Split(name, "/"), hidden):
 		f.passedOver["hidden"]++
+	case f.excluded.matchInArchive(name):
+		f.passedOver["excluded"]++
 	case !regular:
 		f.passedOver["links and special files"]++
 	case depth > maxArchives:

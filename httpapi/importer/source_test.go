@@ -2,8 +2,11 @@ package importer
 
 import (
 	"errors"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/importer/internal/officetest"
 )
 
 func collect(t *testing.T, s Source) []Item {
@@ -152,5 +155,19 @@ func TestDivide(t *testing.T) {
 	item.Doc.Content[3] = strings.Repeat(text, 105)
 	if _, err := item.Divide(); err == nil || !strings.Contains(err.Error(), "snippet 3 has") {
 		t.Errorf("a text that is too large: %v", err)
+	}
+}
+
+func TestExcludedFilesOfAnArchiveAreNotRead(t *testing.T) {
+	const text = "Some words."
+	packed := officetest.ZipOf(t, "a.md", text, "b.txt", text, "drafts/old/c.md", text, "guide/drafts/d.md", text)
+	dir := writeFiles(t, t.TempDir(), "all.zip", packed)
+	o := Options{Exclude: []string{"*.txt", "/drafts/"}}
+	if got, want := idsIn(t, filepath.Join(dir, "all.zip"), o), "a.md guide/drafts/d.md"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	o.Exclude[1] = "drafts/"
+	if got, want := idsIn(t, dir, o), "all.zip/a.md"; got != want {
+		t.Errorf("in a folder: got %q, want %q", got, want)
 	}
 }
