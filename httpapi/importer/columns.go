@@ -78,13 +78,17 @@ func (in *input) ownerValue(rec *record) (name string, v value, err error) {
 	if name, v, err := asWritten.lookUp(field, "--owner-field"); err == nil && rec.unlifted != nil {
 		return name, v, nil
 	}
-	return rec.lookUp(field, "--owner-field")
+	name, v, err = rec.lookUp(field, "--owner-field")
+	if err != nil && field == "key" && len(rec.keys) == 1 { // several keys, as in "ana/monday", name no owner
+		return field, textValue(rec.keys[0]), nil
+	}
+	return name, v, err
 }
 
 // namedOwner returns the owner whose id is in the record's field Options.OwnerField, or nil. The field stays in the
 // metadata, so that filters can use it.
 func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
-	if in.OwnerField == "" || rec.isText {
+	if in.OwnerField == "" {
 		return nil, nil
 	}
 	if rec.doc != nil {
@@ -97,14 +101,14 @@ func (in *input) namedOwner(rec *record) (*wire.Owner, error) {
 	case rec.owner != nil && !isID(v):
 		return nil, nil
 	// Fail rather than store the document without an owner. The field's name may be mistyped, and an owner can't be
-	// added later.
-	case err != nil && in.Owner == nil:
+	// added later. A text, such as the README beside some tables, need not have any fields.
+	case err != nil && in.Owner == nil && !rec.isText:
 		return nil, err
 	case err != nil, v.empty:
 		in.Note(fmt.Sprintf("a record has no value in %.60q, so it gets the owner of the import, or none", field))
 		return nil, nil
 	case !isID(v):
-		return nil, fmt.Errorf("the field %q for --owner-field is neither a text nor a number", field)
+		return nil, fmt.Errorf("the field %q for --owner-field must be one text, number or address", field)
 	}
 	rec.typed = true
 	in.columns.add(name, "owner")

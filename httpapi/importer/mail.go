@@ -135,10 +135,12 @@ func (in *input) message(raw []byte) record {
 	}
 	header := entity.Header
 	f := fields{}
+	bare := fields{} // an owner is an address alone, because the name beside it varies
 	addresses := mail.AddressParser{WordDecoder: &words}
 	sender := ""
 	for _, name := range []string{"From", "To", "Cc", "Bcc"} {
 		text := m.decodeHeader(header.Get(name))
+		owner := value{empty: text == ""}
 		if list, err := addresses.ParseList(m.headerText(header.Get(name))); err == nil {
 			texts := make([]string, len(list))
 			for i, one := range list {
@@ -152,7 +154,11 @@ func (in *input) message(raw []byte) record {
 				}
 			}
 			text = cmp.Or(strings.Join(texts, ", "), text)
+			if len(list) == 1 {
+				owner = textValue(strings.ToLower(list[0].Address))
+			}
 		}
+		bare[strings.ToLower(name)] = owner
 		f[strings.ToLower(name)] = textValue(text)
 	}
 	if date := parseTime(header.Get("Date"), ""); !date.IsZero() {
@@ -173,6 +179,7 @@ func (in *input) message(raw []byte) record {
 	rec := in.textRecord("mail", cmp.Or(subject, path.Base(in.path)), text, f)
 	id, _, _ := strings.Cut(header.Get("Message-Id"), ">")
 	rec.id = strings.TrimSpace(id[strings.IndexByte(id, '<')+1:])
+	rec.unlifted = bare
 	rec.err = m.err
 	if text == "" {
 		rec.err = cmp.Or(m.err, m.damage)

@@ -80,8 +80,8 @@ type record struct {
 	// were moved to the top level.
 	takenID string
 	lifted  []string
-	// unlifted is a copy of the fields from before any members were moved to the top level. It is set only with
-	// Options.OwnerField.
+	// unlifted is a copy of the fields from before any members were moved to the top level, or the bare
+	// addresses of a mail. Only Options.OwnerField needs it.
 	unlifted fields
 	// taken has the members of the metadata that choose has removed, because they became the id or the title or repeat
 	// another field. They return to the metadata, where filters expect them.
