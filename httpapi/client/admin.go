@@ -229,6 +229,11 @@ func (c *Client) Tokens(ctx context.Context, opts ...ReadOption) (*wire.TokenLis
 	return read[wire.TokenList](ctx, c, path("tokens"), nil, opts)
 }
 
+// Access returns what the client's token may do. Unlike Tokens, it needs no administrator.
+func (c *Client) Access(ctx context.Context, opts ...ReadOption) (*wire.Access, Meta, error) {
+	return read[wire.Access](ctx, c, path("access"), nil, opts)
+}
+
 // RevokeToken ends a token. id is the part before the dot.
 func (c *Client) RevokeToken(ctx context.Context, id string, opts ...WriteOption) (Meta, error) {
 	_, meta, err := write[json.RawMessage](ctx, c, http.MethodDelete, path("tokens", id), nil, opts)

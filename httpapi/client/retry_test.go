@@ -230,7 +230,7 @@ func TestRetriedCodes(t *testing.T) {
 		wire.CodeMethodNotAllowed, wire.CodeAlreadyExists, wire.CodeRevisionMismatch, wire.CodeOwnerConflict, wire.CodeCollectionConflict,
 		wire.CodeLimitExceeded, wire.CodeSnippetGap, wire.CodeEmbeddingIndex, wire.CodeKeyReused, wire.CodeWrongCluster, wire.CodeMembership,
 		wire.CodeCrossSite, wire.CodeUnauthorized, wire.CodeForbidden, wire.CodeNoEmbedder, wire.CodeQueryTooLong,
-		wire.CodeInvalidFile, wire.CodeQuotaExceeded, wire.CodeCursorExpired,
+		wire.CodeInvalidFile, wire.CodeQuotaExceeded, wire.CodeCursorExpired, wire.CodeSourceConflict,
 	}
 	isFinal := map[wire.Code]bool{}
 	for _, code := range final {

@@ -173,6 +173,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`PUT /v1/cluster/limits {"rate_limits":[]}`, true, func() (Meta, error) {
 			return metaOnly(cl.SetLimits(ctx, wire.Limits{RateLimits: []wire.RateLimit{}}))
 		}},
+		{`GET /v1/access `, false, func() (Meta, error) { return metaOnly(cl.Access(ctx)) }},
 		{`GET /v1/tokens `, false, func() (Meta, error) { return metaOnly(cl.Tokens(ctx)) }},
 		{`POST /v1/tokens {"role":"read"}`, false, func() (Meta, error) { return metaOnly(cl.CreateToken(ctx, wire.TokenInput{Role: "read"})) }},
 		{`DELETE /v1/tokens/t1 `, true, func() (Meta, error) { return cl.RevokeToken(ctx, "t1") }},

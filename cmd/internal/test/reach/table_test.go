@@ -406,6 +406,7 @@ const (
 	goOthers   = `SyncFolder CreateDocument UpdateDocument Import ImportDocuments NewBulkWriter
 		ListCollections GetCollection PutCollection Reembed Reindex
 		Close Endpoints Leader NewSession WithToken Live Ready NodeMetrics OpenAPI CreateToken Tokens RevokeToken
+		Access
 		Status Members Identity AddMember RemoveMember PromoteMember TransferLeader DrainShard RemoveShard Snapshot
 		Consistency CheckConsistency StartVerification Verification StopVerification StartIDIndexCheck IDIndexCheck
 		Report Activity StartPurge Purge StartBackup Backup Limits SetLimits`
