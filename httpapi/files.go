@@ -69,12 +69,12 @@ func syncFolder(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.Source == "" {
-		return nil, apierr.Param(wire.ParamSource, "is missing; give the folder's absolute path, or a name for it")
-	}
 	var in wire.SyncInput
 	if err := c.decode(&in); err != nil {
 		return nil, err
+	}
+	if f.Source == "" {
+		return nil, apierr.Param(wire.ParamSource, "is missing; give the folder's absolute path, or a name for it")
 	}
 	if in.Files == nil {
 		return nil, apierr.Field("files", "is missing; an empty folder has an empty list")
