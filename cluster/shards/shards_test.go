@@ -148,8 +148,12 @@ func (n *node) result(c *command.Command) string {
 
 func summarize(r *command.Result) string {
 	d, c := r.GetDocument(), r.GetCollection()
+	title := d.GetTitle()
+	if r.GetOutcome() == command.Outcome_DELETED || r.GetSnippet() != nil || r.GetUpdated() > 0 {
+		title = "" // no response shows it, so a replay doesn't have it
+	}
 	text := fmt.Sprint(r.GetOutcome(), " ", r.GetUpdated(), r.GetMore(), r.GetFailedOperation(), r.GetDetail() != "",
-		d.GetId(), d.GetOwner().GetId(), d.GetTitle(), d.GetSnippetCount(), c.GetName(), c.GetDocuments())
+		d.GetId(), d.GetOwner().GetId(), title, d.GetSnippetCount(), c.GetName(), c.GetDocuments())
 	for _, item := range r.GetItems() {
 		text += " [" + summarize(item) + "]"
 	}
