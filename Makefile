@@ -144,7 +144,7 @@ release: ## test and tag a release: VERSION=v0.1.0
 ##@ Check a change
 
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs and sums up. Each step is also a
-# target of its own. cluster/TESTING.md describes them.
+# target of its own. cluster/TESTING.md says how a test chooses its step.
 LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-other-go lint-python lint-typescript lint-shell
 TEST_STEPS := test-unit test-timed test-cluster test-smoke
 FULL_STEPS := test-long test-e2e test-clients test-models test-chaos test-crash test-mutants test-race

@@ -33,7 +33,7 @@ import (
 // the commit-record shard. If there is no record, Resolve stores an abort record, which makes a late Commit fail. A
 // Prepare that meets a lock is refused instead of waiting, so there are no deadlocks.
 //
-// txn_orphans.go completes the transactions whose coordinator has failed. PROTOCOLS.md has the tables of states and
+// txn_orphans.go completes the transactions whose coordinator has failed. PROTOCOLS.md has the states and
 // transitions.
 
 const (

@@ -1,6 +1,6 @@
 // Package vectorcache keeps the vectors of collections in memory, scalar-quantized to one byte per dimension (package
 // vector), within a memory limit. The package knows no keys or column families: all that it gets of the database is a
-// Database. DESIGN.md has the states of a set, the ordinary path, and a map of the files. Begin with state.go.
+// Database. DESIGN.md has the ordinary path of a set, its other states, and the rules. Begin with state.go.
 package vectorcache
 
 import (

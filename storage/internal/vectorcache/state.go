@@ -3,8 +3,8 @@ package vectorcache
 import "slices"
 
 // state is a collectionState or an ownerState. A set has one from the start of its load until it leaves the cache.
-// While a set is loaded again, the old set and the new set each have their own. DESIGN.md says what causes each
-// transition.
+// While a set is loaded again, the old set and the new set each have their own. DESIGN.md says which events lead to
+// the states of a collection's set.
 type state interface {
 	// inCache reports whether searches can use a set in this state.
 	inCache() bool
