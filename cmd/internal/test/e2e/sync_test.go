@@ -118,14 +118,14 @@ func TestTheRouteSyncOnTwoShards(t *testing.T) {
 func TestAWatchEndsWithCtrlC(t *testing.T) {
 	t.Parallel()
 	f := newFolder(t, nodetest.Serve(t), "c", t.TempDir())
-	f.Write("a.md", "A")
+	f.Write("a.md", "A", "c.md", "C") // a sync deletes nothing if all files are missing
 	command := importCommand(f, "--watch")
 	if err := command.Start(); err != nil {
 		t.Fatal(err)
 	}
-	f.WaitFor("a.md=A")
+	f.WaitFor("a.md=A c.md=C")
 	f.Write("a.md", "", "b.md", "B")
-	f.WaitFor("b.md=B")
+	f.WaitFor("b.md=B c.md=C")
 	_ = command.Process.Signal(os.Interrupt) // if this fails, so does Wait below
 	if err := command.Wait(); err != nil {
 		t.Errorf("after Ctrl-C: %v", err)
