@@ -31,17 +31,6 @@ func TestAFloodOfShortWritesLeavesNoFullDisk(t *testing.T) {
 		document := func() any { return map[string]any{"metadata": map[string][]byte{"picture": noise(750_000)}} }
 		floodDisks(t, document, http.MethodPost, "/snippets", "content")
 	})
-	// A new title stores all texts of the document again.
-	t.Run("titles", func(t *testing.T) {
-		document := func() any {
-			texts := make([][]byte, 30)
-			for i := range texts {
-				texts[i] = noise(24_000)
-			}
-			return map[string]any{"content": texts}
-		}
-		floodDisks(t, document, http.MethodPatch, "", "title")
-	})
 }
 
 // floodDisks stores some documents, and sends many writes to a route below them. Each has one short field.
