@@ -65,6 +65,7 @@ def assert_kept(sent: Any, shown: Any, path: str) -> None:
 )
 def test_a_result_has_every_field(call: str, schema: str) -> None:
     sent = sample(SCHEMAS[schema])
+    sent.pop("incomplete", None)  # such a response raises an error
     db = snipdb.Client("http://n1:8001")
     db._http = Connections(transport=httpx.MockTransport(lambda _: httpx.Response(200, json=sent)), verify=False)
     assert_kept(sent, getattr(db.collection("notes"), call)("text").to_dict(), schema)

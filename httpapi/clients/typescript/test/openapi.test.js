@@ -10,7 +10,7 @@ const declarations = await read("../src/index.d.ts");
 
 // The API's fields that have another name here, or that are the list itself, or are left out on purpose.
 const renamed = { vector_base64: "vector", filter: "where", with_embeddings: "vectors", embeddings_base64: "vectors" };
-const absent = ["hits", "facts", "took_ms"];
+const absent = ["hits", "facts", "took_ms", "incomplete"]; // an incomplete response throws
 const fieldsOf = (schema) =>
   Object.keys(schemas[schema].properties)
     .filter((name) => !absent.includes(name))

@@ -327,19 +327,23 @@ class FileResult(Result):
     """How many such documents were deleted. Those with ids of their own need sync=True."""
 
 
-@dataclass(slots=True)
+@dataclass(repr=False)
 class FolderResult(Result):
     """What put_folder has stored. The keys are paths below the folder."""
 
     files: dict[str, FileResult] = field(default_factory=dict)
     skipped: dict[str, str] = field(default_factory=dict)
     """Why a file or a folder was left out."""
-    unchanged: int = 0
+    # The counts are plain attributes, because a further field would change the results of asdict and astuple.
+    unchanged = 0
     """How many files sync=True didn't have to send."""
-    deleted: int = 0
+    deleted = 0
     """How many documents were deleted, of missing files and of earlier versions."""
-    held_back: int = 0
+    held_back = 0
     """How many documents of missing files only force=True deletes."""
+
+    def _extra_attributes(self) -> Iterable[str]:
+        return "unchanged", "deleted", "held_back"
 
     @property
     def documents(self) -> int:
