@@ -527,9 +527,6 @@ var fieldLimits = map[string]string{
 
 func atMost(limit int, unit string) string { return fmt.Sprintf("At most %d %s.", limit, unit) }
 
-// lackedByIncomplete are the fields that are absent only from the incomplete response to a retry.
-var lackedByIncomplete = []string{"Document.Title", "Document.Metadata", "Snippet.Content", "Snippet.ContentHash"}
-
 func (d *describer) structSchema(typ reflect.Type) object {
 	ref := schemaRef(typ.Name())
 	if d.schemas[typ.Name()] != nil {
@@ -562,8 +559,9 @@ func (d *describer) structSchema(typ reflect.Type) object {
 			property["description"] = text
 		}
 		properties[name] = property
-		mayBeUnknown := slices.Contains(lackedByIncomplete, field)
-		if rest != "omitempty" && rest != "omitzero" && !mayBeUnknown {
+		// The fields that an incomplete response lacks stay required. Otherwise their types would change in generated
+		// clients, whose programs would no longer compile.
+		if rest != "omitempty" && rest != "omitzero" {
 			required = append(required, name)
 		}
 	}
