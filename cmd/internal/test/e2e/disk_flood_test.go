@@ -16,31 +16,17 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// Each short write stores most of a megabyte, and a flood as a whole several times the size of a disk. One follower
+// Each short append stores 750 KB again, and the flood as a whole several times the size of a disk. One follower
 // misses a part of the flood, and catches up during the rest.
 //
 //test:disk
-func TestAFloodOfShortWritesLeavesNoFullDisk(t *testing.T) {
-	noise := func(size int) []byte {
-		b := make([]byte, size)
-		_, _ = rand.Read(b) // it never fails
-		return b
-	}
-	// An append stores the document's metadata again.
-	t.Run("appends", func(t *testing.T) {
-		document := func() any { return map[string]any{"metadata": map[string][]byte{"picture": noise(750_000)}} }
-		floodDisks(t, document, http.MethodPost, "/snippets", "content")
-	})
-}
-
-// floodDisks stores some documents, and sends many writes to a route below them. Each has one short field.
-func floodDisks(t *testing.T, document func() any, method, route, field string) {
-	const chats, writers, writes = 20, 64, 1500
-	const mark = 100 << 20 // the default for these disks
+func TestAFloodOfAppendsLeavesNoFullDisk(t *testing.T) {
+	const chats, writers, appends = 20, 64, 1500
+	const mark = 100 << 20
 	var disks []*proctest.Disk
 	args := []string{"--profile", "small", "--disk-low-bytes", fmt.Sprint(mark)}
 	c := proctest.Start(t, proctest.Options{Nodes: 3, Args: args, NodeArgs: func(n *proctest.Node) []string {
-		disk := proctest.NewMemoryDisk(t, 400<<20)
+		disk := proctest.NewMemoryDisk(t, 330<<20)
 		disks = append(disks, disk)
 		n.Dir = filepath.Join(disk.Dir, n.ID)
 		return nil
@@ -49,18 +35,21 @@ func floodDisks(t *testing.T, document func() any, method, route, field string) 
 	entrance := c.Leader()
 	chat := func(i int) string { return fmt.Sprint(docs, "/chat", i%chats) }
 	for i := range chats {
-		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), document(), nil)
+		picture := make([]byte, 750_000)
+		_, _ = rand.Read(picture) // it never fails
+		body := map[string]any{"metadata": map[string][]byte{"picture": picture}}
+		entrance.Must(http.StatusCreated, http.MethodPut, chat(i), body, nil)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), wayOutTimeout)
-	var running sync.WaitGroup
-	defer running.Wait()
+	var flood sync.WaitGroup
+	defer flood.Wait()
 	defer cancel()
 	var done atomic.Int64
 	for writer := range writers {
-		running.Go(func() {
-			for done.Load() < writes && ctx.Err() == nil {
-				a, err := entrance.Do(ctx, method, chat(writer)+route, map[string]any{field: rand.Text()},
+		flood.Go(func() {
+			for done.Load() < appends && ctx.Err() == nil {
+				a, err := entrance.Do(ctx, http.MethodPost, chat(writer)+"/snippets", map[string]any{"content": "A turn."},
 					wire.HeaderIdempotencyKey, rand.Text())
 				switch {
 				case err != nil: // the node stays up, so the test has ended
@@ -76,9 +65,9 @@ func floodDisks(t *testing.T, document func() any, method, route, field string) 
 			}
 		})
 	}
-	awaitWrites := func(count int64) {
+	awaitAppends := func(count int64) {
 		t.Helper()
-		awaitWayOut(t, fmt.Sprint(count, " writes"), func() error {
+		awaitWayOut(t, fmt.Sprint(count, " appends"), func() error {
 			if leastFree() == 0 {
 				t.Fatal("a disk had no space left")
 			}
@@ -92,12 +81,12 @@ func floodDisks(t *testing.T, document func() any, method, route, field string) 
 	if absent == entrance {
 		absent = c.Nodes[1]
 	}
-	awaitWrites(writes / 5)
+	awaitAppends(appends / 5)
 	absent.Kill()
-	awaitWrites(writes / 2)
+	awaitAppends(appends / 2)
 	absent.Start()
-	awaitWrites(writes)
-	running.Wait()
+	awaitAppends(appends)
+	flood.Wait()
 	awaitEqualData(t, c)
 	t.Logf("the least free space was %d MiB", leastFree()>>20)
 	if leastFree() == 0 {
