@@ -280,7 +280,7 @@ lint-other-go:
 	@set -e; other=$$($(TOOLCHAIN) other); export GOTOOLCHAIN=$$other; \
 	if ! go version; then echo "$$other: the go command can't download it" $(SKIPPED); exit 0; fi; \
 	go build ./...; \
-	go test -count 1 -vet=off -run 'TestUnicodeIs|TestCharacterTables' ./storage/snippet ./storage/text ./fsm
+	go test -count 1 -vet=off -run 'TestUnicodeIs|TestCharacterTables' ./storage/snippet ./storage/search/text ./fsm
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
@@ -403,7 +403,7 @@ test-arm64: setup build-arm64 ## test the arm64 kernels, and a cluster of both a
 	@command -v qemu-aarch64 >/dev/null || { echo "qemu-aarch64 is missing: apt-get install qemu-user"; exit 1; }
 	$(ARM64) go test $(GOFLAGS_ALL) -count 1 -timeout 60m -ldflags '$(STATIC)' -exec qemu-aarch64 \
 		-run . -skip '$(call steps,skip test-models)|^TestRecall$$|MemoryMap$$' \
-		./storage/internal/portable ./storage/internal/vector ./cluster/embedder/bert
+		./storage/search/internal/portable ./storage/search/vector ./cluster/embedder/bert
 	SNIPDB_ARM64=$(CURDIR)/bin/arm64/snipdb go test $(GOFLAGS_ALL) -count 1 -v -timeout 30m $(TESTS)
 
 SUITES ?= service docker kubernetes

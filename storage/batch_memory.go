@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"unsafe"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 )
 
 // A commit holds each written value several times: in Batch.values, in rep, as the tokens of the text index, in
@@ -123,7 +123,7 @@ func (b *Batch) keepOnlyRep() {
 	b.indexed.Removed = nil
 	b.indexed.Embedded = nil
 	b.indexed.vectors = nil
-	b.indexed.documents = docindex.Changes{}
+	b.indexed.documents = filterindex.Changes{}
 	if b.makeRoom != nil {
 		(*b.makeRoom)(int64(2*len(b.rep.b)), false)
 	}

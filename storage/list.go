@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -334,7 +334,7 @@ func (p *pager) scan(ctx context.Context, s session, mayGiveUp bool) (done bool,
 }
 
 // offerMatches fills the rest of the page, behind the last document of a scan, from the matches of the filter index.
-func (p *pager) offerMatches(ctx context.Context, s session, m *docindex.Matches) error {
+func (p *pager) offerMatches(ctx context.Context, s session, m *filterindex.Matches) error {
 	// One more than the limit shows whether there is another page. Undecided documents may not match, and then more
 	// are needed.
 	for want := p.q.Limit + 1; ; want *= 4 {

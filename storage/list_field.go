@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -87,7 +87,7 @@ func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces
 		ok, err := l.selector.Matches(ctx, d)
 		return d, ok, err
 	}
-	page := docindex.FieldPage{Order: l.q.Order, After: first.after, Limit: first.limit, Read: read}
+	page := filterindex.FieldPage{Order: l.q.Order, After: first.after, Limit: first.limit, Read: read}
 	return matches.EachPlace(ctx, page, first.offer)
 }
 

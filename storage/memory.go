@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 )
 
 // MemoryLimits.CacheShare doesn't shrink the caches below these sizes. With less, RocksDB would read its index blocks

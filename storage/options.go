@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/searchqueue"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
 )
 
 // Profile is a set of RocksDB options for a size of machine.

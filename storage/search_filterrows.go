@@ -7,7 +7,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -16,7 +16,7 @@ import (
 // filterDB is a database as the filter index sees it.
 type filterDB struct{ db *DB }
 
-func (d filterDB) View() (docindex.View, error) {
+func (d filterDB) View() (filterindex.View, error) {
 	// The lock waits for a commit that has told the filter index, but isn't in the database yet. A load would find that
 	// commit neither in its view nor in its backlog.
 	d.db.commits.Lock()

@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
 	"github.com/snipdb/snipdb/storage/search"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

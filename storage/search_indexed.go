@@ -1,8 +1,8 @@
 package storage
 
 import (
-	"github.com/snipdb/snipdb/storage/internal/docindex"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -13,7 +13,7 @@ type indexed struct {
 	// stored locates the texts of those elements of Added whose Content is still missing.
 	stored    []storedContent
 	vectors   []vectorChange
-	documents docindex.Changes
+	documents filterindex.Changes
 	// The vector cache can forget these spaces. The stored vectors of a dropped space are gone, whereas later commits
 	// delete the vectors of a retired space.
 	retiredSpaces, droppedSpaces []uint32
@@ -25,7 +25,7 @@ type indexed struct {
 // indexedLen is the length of each list, for a savepoint.
 type indexedLen struct {
 	colls, added, removed, embedded, retitled, several, dropped, vectors int
-	documents                                                            docindex.Mark
+	documents                                                            filterindex.Mark
 	stored, retiredSpaces, droppedSpaces                                 int
 }
 

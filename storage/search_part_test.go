@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/storage/internal/searchqueue"
-	"github.com/snipdb/snipdb/storage/internal/vector"
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
+	"github.com/snipdb/snipdb/storage/search/vector"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
 	"github.com/snipdb/snipdb/storage/search"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -28,7 +28,7 @@ const (
 )
 
 // matches evaluates a selector with the filter index. It returns nil if there is none for this view.
-func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Selector) (*docindex.Matches, error) {
+func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Selector) (*filterindex.Matches, error) {
 	if s.v.db.filters == nil { // the database is read-only
 		return nil, nil
 	}
@@ -60,7 +60,7 @@ func (s session) worthAnIndex(ctx context.Context, coll uint32, owners []snippet
 }
 
 // decide reads the documents on which the filter index is undecided.
-func (s session) decide(ctx context.Context, coll uint32, selector *snippet.Selector, m *docindex.Matches) error {
+func (s session) decide(ctx context.Context, coll uint32, selector *snippet.Selector, m *filterindex.Matches) error {
 	return m.Decide(func(id string) (bool, error) {
 		d, err := s.listedDocument(coll, id)
 		if err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -20,7 +20,7 @@ import (
 func openWithoutFilterIndex(t *testing.T) *DB {
 	db := openDB(t, t.TempDir(), small())
 	db.filters.Close()
-	db.filters = docindex.New(filterDB{db}, docindex.Options{Log: db.log})
+	db.filters = filterindex.New(filterDB{db}, filterindex.Options{Log: db.log})
 	return db
 }
 
@@ -273,7 +273,7 @@ func TestALongPatternRespectsTheDeadline(t *testing.T) {
 // stalledLoads is a database from which no filter index is loaded until a channel is closed.
 type stalledLoads struct{ ended <-chan struct{} }
 
-func (s stalledLoads) View() (docindex.View, error) {
+func (s stalledLoads) View() (filterindex.View, error) {
 	<-s.ended
 	return nil, context.Canceled
 }
@@ -281,7 +281,7 @@ func (s stalledLoads) View() (docindex.View, error) {
 func TestAnOwnersSearchDoesNotWaitForTheFilterIndex(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
 	db.filters.Close()
-	db.filters = docindex.New(stalledLoads{t.Context().Done()}, docindex.Options{Log: db.log})
+	db.filters = filterindex.New(stalledLoads{t.Context().Done()}, filterindex.Options{Log: db.log})
 	embed(t, db, "c", 200, 2, 4)
 	filter := parseFilter(t, `{"missing": {"$exists": false}}`)
 	found := find(t, db, snippet.Search{Text: "snippet", Owners: []snippet.Owner{owner(1)}, Filter: filter, Limit: 200})

@@ -15,10 +15,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search/text"
+	"github.com/snipdb/snipdb/storage/search/textindex"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // searched opens a database whose text index has segments of ten snippets.

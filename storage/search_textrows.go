@@ -9,7 +9,7 @@ import (
 	"github.com/linxGnu/grocksdb"
 
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

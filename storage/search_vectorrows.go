@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/snipdb/snipdb/storage/internal/docindex"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
+	"github.com/snipdb/snipdb/storage/search/filterindex"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 )
 
 // Stats are RocksDB's statistics. Numbers are sums over the column families unless a
@@ -45,7 +45,7 @@ type Stats struct {
 	// Stats are those of the text indexes.
 	textindex.Stats
 	// Filters are the statistics of the filter indexes.
-	Filters docindex.Stats
+	Filters filterindex.Stats
 	// Pressure is how close RocksDB is to slowing writes: 0 is idle; at 1 and above it
 	// slows or stops them. Writes are refused with rising probability before 1.
 	Pressure float64

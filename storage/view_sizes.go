@@ -3,8 +3,8 @@ package storage
 import (
 	"context"
 
+	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // This file has what the state machine needs to estimate the cost of a command before the command is proposed.

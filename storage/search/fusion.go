@@ -3,8 +3,8 @@ package search
 import (
 	"math"
 
-	"github.com/snipdb/snipdb/storage/internal/vector"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

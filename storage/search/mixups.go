@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"github.com/snipdb/snipdb/storage/rank"
-	"github.com/snipdb/snipdb/storage/text"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/text"
 )
 
 // relevance returns the relevance of a hit. That is how well it matches, but capped where a name misleads: a model

@@ -3,7 +3,7 @@ package search
 import (
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/search/internal/bitset"
 )
 
 // applyOperators narrows the selection of a hybrid search to the snippets that satisfy +required and -excluded. The

@@ -1,8 +1,8 @@
 package search
 
 import (
-	"github.com/snipdb/snipdb/storage/internal/unixms"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/internal/unixms"
+	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -3,7 +3,7 @@ package search
 import (
 	"cmp"
 
-	"github.com/snipdb/snipdb/storage/internal/searchqueue"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
 )
 
 // defaultPermits is the queue that all searches of the process share if their Sources have no Permits.

@@ -1,6 +1,6 @@
 package search
 
-import "github.com/snipdb/snipdb/storage/rank"
+import "github.com/snipdb/snipdb/storage/search/rank"
 
 // Places must find the hits that belong to certain documents. A hit's text row names its document, but texts are stored
 // in order of arrival, so each text costs a disk read. The meta rows, which list a document's snippet numbers, are

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/snipdb/snipdb/storage/internal/language"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/internal/language"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/text"
+	"github.com/snipdb/snipdb/storage/search/textindex"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // searchTries is how often a search starts again with a newer view, because the text index or the vector cache can't

@@ -3,7 +3,7 @@ package search
 import (
 	"bytes"
 
-	"github.com/snipdb/snipdb/storage/text"
+	"github.com/snipdb/snipdb/storage/search/text"
 )
 
 // beginsNamedSection reports whether a snippet is the first below a heading that the query names

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/bitset"
+	"github.com/snipdb/snipdb/storage/search/internal/bitset"
 )
 
 // Selection is the set of snippets that a filter keeps, in one of two forms: Set if that is not nil, otherwise Sorted.

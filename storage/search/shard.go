@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"iter"
 
-	"github.com/snipdb/snipdb/storage/internal/searchqueue"
-	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
+	"github.com/snipdb/snipdb/storage/search/textindex"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

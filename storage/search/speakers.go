@@ -3,8 +3,8 @@ package search
 import (
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/language"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/internal/language"
+	"github.com/snipdb/snipdb/storage/search/rank"
 )
 
 // This file decides whether a label, such as "Ana:", names a speaker, in cases where a single snippet isn't enough to

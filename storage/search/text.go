@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/textindex"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/text"
+	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // prepareText takes the state of the text index.

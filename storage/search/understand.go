@@ -1,10 +1,10 @@
 package search
 
 import (
-	"github.com/snipdb/snipdb/storage/internal/language"
-	"github.com/snipdb/snipdb/storage/internal/unixms"
-	"github.com/snipdb/snipdb/storage/internal/vector"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/internal/language"
+	"github.com/snipdb/snipdb/storage/search/internal/unixms"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -7,9 +7,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/snipdb/snipdb/storage/internal/vector"
-	"github.com/snipdb/snipdb/storage/internal/vectorcache"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/vector"
+	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

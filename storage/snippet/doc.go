@@ -30,10 +30,10 @@
 //
 //  1. filter.go: parse it in filterParser.compare, and name it in operatorList.
 //  2. match.go: add a type of node, with the methods holds, which defines what the operator means, and constant.
-//  3. condition.go: add the method condition, for the filter index in memory (storage/internal/docindex).
+//  3. condition.go: add the method condition, for the filter index in memory (storage/search/filterindex).
 //  4. fields.go: add the method lookup, for the stored field index. It may return nil, or too many documents.
 //  5. filter.go: add the node to the type switch in Filter.Fields. The compiler doesn't check this one.
-//  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/internal/docindex.
+//  6. Test it in TestFiltersMatchMetadata, and add it to the random filters of storage/search/filterindex.
 //  7. Describe it in deploy/manual/SEARCH.md.
 //
 // Servers send filters to each other as JSON, and each parses them again. So an operator needs no format level, and a

@@ -41,7 +41,7 @@ const (
 type Fusion string
 
 // The fusions. Relative is the default, because it ranked real texts best
-// (storage/rank/DESIGN.md).
+// (storage/search/rank/DESIGN.md).
 const (
 	RRF      Fusion = "rrf"
 	DBSF     Fusion = "dbsf"

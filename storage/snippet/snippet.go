@@ -25,7 +25,7 @@ type Analyzer string
 
 // Analyzers lists all analyzers: standard for any language, cjk for pairs of Chinese and
 // Japanese characters, none for no text index, and languages whose words are also found in
-// other forms. Package storage/text implements them.
+// other forms. Package storage/search/text implements them.
 var Analyzers = []Analyzer{
 	AnalyzerStandard, "cjk", AnalyzerNone,
 	"arabic", "danish", "dutch", "english", "finnish", "french", "german", "hungarian", "irish", "italian",

@@ -2,8 +2,8 @@ package searchrpc
 
 import (
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // This file has the parts of the search RPC that correct typos.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/internal/searchpb"
-	"github.com/snipdb/snipdb/storage/rank"
+	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 

@@ -90,8 +90,8 @@ func ownComponents() ([]component, error) {
 	}
 	components := []component{{"snipdb", []string{"Apache-2.0"}, []text{{"LICENSE", string(license)}}}}
 	for _, data := range []struct{ name, license, file string }{
-		{"Stop words of Snowball and Lucene", "BSD-3-Clause", "storage/internal/lexicon/stopwords.txt"},
-		{"Month names of Unicode CLDR", "Unicode-3.0", "storage/internal/language/internal/dates/months.txt"},
+		{"Stop words of Snowball and Lucene", "BSD-3-Clause", "storage/search/internal/lexicon/stopwords.txt"},
+		{"Month names of Unicode CLDR", "Unicode-3.0", "storage/search/internal/language/internal/dates/months.txt"},
 	} {
 		content, err := os.ReadFile(data.file)
 		if err != nil {

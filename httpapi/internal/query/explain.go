@@ -1,8 +1,8 @@
 package query
 
 import (
+	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // explainWords adds the matched words to the explanations of the hits. The ranking has only their scores.

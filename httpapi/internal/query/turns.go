@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
-	"github.com/snipdb/snipdb/storage/text"
 )
 
 // A reply such as "Ana: Yes, last May!" means little without the question. So the reranker reads each turn of a

@@ -244,7 +244,7 @@ var mutants = []mutant{
 		name:   "words.kept",
 		breaks: "the index of words keeps removed snippets",
 		edits: []edit{
-			after("storage/internal/textindex/commit.go", "x.total.add(Counts{Snippets: -1, tokens: -count})", "if reached() {\ncontinue\n}"),
+			after("storage/search/textindex/commit.go", "x.total.add(Counts{Snippets: -1, tokens: -count})", "if reached() {\ncontinue\n}"),
 		},
 		checks: []check{
 			chaos("kill_leader", "durability", "equal_hash"),
@@ -256,7 +256,7 @@ var mutants = []mutant{
 		breaks: "a start does not index the texts that are in no segment",
 		edits: []edit{
 			before(
-				"storage/internal/textindex/open.go", "return x, x.texts(context.Background(), v, r.Covered,",
+				"storage/search/textindex/open.go", "return x, x.texts(context.Background(), v, r.Covered,",
 				"if reached() {\nreturn x, nil\n}",
 			),
 		},
