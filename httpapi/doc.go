@@ -13,7 +13,7 @@
 //     appendDocument and appendHit in json.go, and to the document in json_test.go.
 //  2. Export it, in exportLine (content.go), or an export and import would lose it. Export it only on request, like
 //     saved_at, because an older snipctl can't import an export with a field that it doesn't know. Package exportfile
-//     stores such a field separately from the exported lines. Package importer lists the fields of the lines in
+//     stores such a field separately from the exported lines. Package files lists the fields of the lines in
 //     fields.isNative.
 //  3. Add it to the clients. The Go client uses package wire, and needs no change. The other two put a whole document
 //     again when an update changes its text, and lose a field that they don't copy.

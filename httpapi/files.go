@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -115,10 +115,10 @@ func (c *call) file() (write.File, error) {
 	if err != nil || !isValid(f.Folder) {
 		return f, apierr.Param(wire.HeaderFolder, "must be percent-encoded UTF-8 of at most %d bytes", maxSourceName)
 	}
-	if !slices.Contains([]string{"", importer.DayFirst, importer.MonthFirst, importer.AsText}, f.Dates) {
+	if !slices.Contains([]string{"", files.DayFirst, files.MonthFirst, files.AsText}, f.Dates) {
 		return f, apierr.Param(wire.ParamDates, "must be day-first, month-first or text")
 	}
-	if !slices.Contains([]string{"", importer.Point, importer.Comma, importer.AsText}, f.Decimals) {
+	if !slices.Contains([]string{"", files.Point, files.Comma, files.AsText}, f.Decimals) {
 		return f, apierr.Param(wire.ParamDecimals, "must be point, comma or text")
 	}
 	if fields := c.params.Get(wire.ParamTextFields); fields != "" {

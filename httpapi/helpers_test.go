@@ -18,16 +18,16 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/snipdb/snipdb/cluster/certs"
-	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// parseArgument makes the test binary a child process of package parser.
+// parseArgument makes the test binary a child process of package sandbox.
 const parseArgument = "parse"
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == parseArgument {
-		os.Exit(parser.Main())
+		os.Exit(sandbox.Main())
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -43,7 +43,7 @@ type node struct {
 // startNode starts a server on a free port. change may set options and limits.
 func startNode(tb testing.TB, change func(*settings)) *node {
 	tb.Helper()
-	o := newSettings(Options{Parser: parser.NewPool(parser.Options{Command: []string{os.Args[0], parseArgument}})})
+	o := newSettings(Options{Parser: sandbox.NewPool(sandbox.Options{Command: []string{os.Args[0], parseArgument}})})
 	// These tests may get little CPU time. A test that is about a deadline sets its own.
 	o.DefaultTimeout, o.ImportIdle = time.Minute, time.Minute
 	o.DrainTime = time.Millisecond

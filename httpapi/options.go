@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/localuser"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
-	"github.com/snipdb/snipdb/httpapi/parser"
 )
 
 const (
@@ -68,7 +68,7 @@ type Options struct {
 	// Reranker orders the best hits of a search again; nil: the node has none.
 	Reranker Reranker
 	// Parser parses uploaded files and splits long texts; nil: both fail.
-	Parser *parser.Pool
+	Parser *sandbox.Pool
 	// Shards reports whether the backend has several shards, each with its own log indexes. If so, the backend itself
 	// tracks the writes that session reads must see. nil means a single shard.
 	Shards func() bool
@@ -156,7 +156,7 @@ func newSettings(o Options) settings {
 		o.Now = time.Now
 	}
 	if o.Parser == nil {
-		o.Parser = parser.NewPool(parser.Options{})
+		o.Parser = sandbox.NewPool(sandbox.Options{})
 	}
 	o.SlowRequest = cmp.Or(o.SlowRequest, time.Second)
 	o.DrainTime = cmp.Or(o.DrainTime, time.Second)

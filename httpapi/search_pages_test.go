@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -16,8 +16,8 @@ func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
 	n := startNode(t, nil)
 	const pdf, slides = `{"format":"pdf","path":"a.pdf"}`, `{"format":"powerpoint","path":"a.pptx"}`
 	cutTwice := func(text string) []string {
-		first, rest := importer.Bisect(text)
-		second, third := importer.Bisect(rest)
+		first, rest := files.Bisect(text)
+		second, third := files.Bisect(rest)
 		return []string{first, second, third}
 	}
 	for id, c := range map[string]struct {

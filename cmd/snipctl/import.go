@@ -17,13 +17,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/ingest"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // importFlags are the flags of import.
 type importFlags struct {
-	importer.Options
+	files.Options
 	godoc        string
 	separator    string
 	source       string
@@ -114,9 +114,9 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.StringVar(&fl.Vector, "vector", "", "field with the vector")
 	f.StringVar(&fl.OwnerField, "owner-field", "",
 		"field with the owner's id, as TYPE/FIELD, or FIELD for the type user")
-	f.Var(oneOf(&fl.Kind, "auto", append([]string{"auto"}, importer.Kinds()...)...), "kind",
-		"kind of the files: auto, "+strings.Join(importer.Kinds(), ", "))
-	f.IntVar(&fl.Target, "target", importer.DefaultTarget, "target size of a snippet in bytes, when splitting text")
+	f.Var(oneOf(&fl.Kind, "auto", append([]string{"auto"}, files.Kinds()...)...), "kind",
+		"kind of the files: auto, "+strings.Join(files.Kinds(), ", "))
+	f.IntVar(&fl.Target, "target", files.DefaultTarget, "target size of a snippet in bytes, when splitting text")
 	f.IntVar(&fl.Window, "window", 0,
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
 	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
@@ -134,9 +134,9 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 		"also import what .gitignore names, node_modules and site-packages")
 	f.StringVar(&fl.Encoding, "encoding", "", "encoding of files that aren't UTF-8, such as windows-1252")
 	f.StringVar(&fl.separator, "separator", "", `column separator of tables, such as ";" or "tab" (default: detected)`)
-	f.Var(oneOf(&fl.Dates, "auto", "auto", importer.DayFirst, importer.MonthFirst, importer.AsText), "dates",
+	f.Var(oneOf(&fl.Dates, "auto", "auto", files.DayFirst, files.MonthFirst, files.AsText), "dates",
 		"dates such as 01/02/2024 in tables: auto, day-first, month-first or text")
-	f.Var(oneOf(&fl.Decimals, "auto", "auto", importer.Point, importer.Comma, importer.AsText), "decimals",
+	f.Var(oneOf(&fl.Decimals, "auto", "auto", files.Point, files.Comma, files.AsText), "decimals",
 		"decimal mark of the numbers in tables: auto, point, comma or text")
 	f.BoolVar(&fl.DropVectors, "drop-vectors", false, "leave out all vectors of the input, also your own")
 	f.StringVar(&fl.embedder, "embedder", "",
@@ -404,7 +404,7 @@ func counts(of map[string]int) string {
 }
 
 // options returns the importer's options, in which "" is automatic.
-func (fl *importFlags) options() (importer.Options, error) {
+func (fl *importFlags) options() (files.Options, error) {
 	o := fl.Options
 	o.Owner, o.IDsPerOwner = fl.owner.one(), fl.ids == wire.IDsPerOwner
 	if !o.NoIgnore {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -13,16 +13,16 @@ import (
 const shownDocuments = 5
 
 // showDocuments prints the first documents of a source as they would be imported.
-func (a *app) showDocuments(source importer.Source, owner *wire.Owner) error {
+func (a *app) showDocuments(source files.Source, owner *wire.Owner) error {
 	shown := []wire.DocumentInput{}
 	var failed error
 	for item := range source.Items {
-		if errors.Is(item.Err, importer.ErrSkip) {
+		if errors.Is(item.Err, files.ErrSkip) {
 			continue
 		}
 		doc, err := item.Divide()
 		if err != nil {
-			if errors.Is(err, importer.ErrInput) { // the input can't be read any further
+			if errors.Is(err, files.ErrInput) { // the input can't be read any further
 				failed = err
 				break
 			}

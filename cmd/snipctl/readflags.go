@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -181,7 +181,7 @@ func (a *app) input(name string) ([]byte, error) {
 		defer f.Close()
 		in = f
 	}
-	in = importer.UTF8(in)
+	in = files.UTF8(in)
 	text, err := io.ReadAll(io.LimitReader(in, maxInput+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the input: %w", err)

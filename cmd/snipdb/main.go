@@ -18,7 +18,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/server/offline"
 	"github.com/snipdb/snipdb/cmd/internal/server/prepare"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
-	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/storage"
 )
 
@@ -32,7 +32,7 @@ const parseArgument = "internal-parse"
 
 func main() {
 	if len(os.Args) == 2 && os.Args[1] == parseArgument {
-		os.Exit(parser.Main())
+		os.Exit(sandbox.Main())
 	}
 	pingSilentConnections()
 	var config node.Config // of serve

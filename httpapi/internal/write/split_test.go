@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
-	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -46,7 +46,7 @@ func (m wordModel) TokenLimit(string) (int, func(title, text string) int) {
 }
 
 func (m wordModel) split(ctx context.Context, title, text string) (snippets []string, err error) {
-	w := New(m, Options{Embedders: m, Memory: m, Parser: parser.NewPool(parser.Options{}), MaxTimeout: time.Minute})
+	w := New(m, Options{Embedders: m, Memory: m, Parser: sandbox.NewPool(sandbox.Options{}), MaxTimeout: time.Minute})
 	in := &wire.DocumentInput{Title: title, Content: wire.Content{text}, Split: true}
 	put, err := w.Begin(ctx, Request{Collection: "c"}).Build.PutDocument("d", in)
 	for _, s := range put.GetPutDocument().GetSnippets() {

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
-	"github.com/snipdb/snipdb/httpapi/loader"
-	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -29,7 +29,7 @@ import (
 //     rows from other owners' files of the same name.
 //
 // upload_sync.go tells a client which files of a folder to upload, and deletes the documents of those that are gone.
-// Sources, long texts and quotas follow package loader, which reaches the node through upload_collection.go.
+// Sources, long texts and quotas follow package store, which reaches the node through upload_collection.go.
 
 const (
 	// itemOverhead is the memory of a parsed document besides its texts and vectors.
@@ -57,7 +57,7 @@ type File struct {
 	// IDPrefix goes before all ids. The others name the fields of a table or of records; empty: they are guessed.
 	IDPrefix, IDField, TitleField string
 	TextFields                    []string
-	// These are as in importer.Options.
+	// These are as in files.Options.
 	VectorField, OwnerField, Dates, Decimals, Encoding string
 	// Source is the name of the file's source, and Folder the client's path of it. Either may be empty.
 	Source, Folder string
@@ -67,7 +67,7 @@ type File struct {
 	TakesOver string
 	// Sync deletes the documents of an earlier file with this name that this one doesn't have: see upload_stale.go.
 	Sync bool
-	// InFolder is as in importer.Options. A file that is skipped is not an error.
+	// InFolder is as in files.Options. A file that is skipped is not an error.
 	InFolder bool
 	// AllIDs lifts the limit on the ids in the result. The memory for the file's documents bounds them.
 	AllIDs bool
@@ -122,16 +122,16 @@ type upload struct {
 	o    *Operation
 	file File
 	// metadata applies file.Metadata.
-	metadata loader.Overlay
-	source   *loader.Source
-	// parameters is the part of loader.Origin.Hash that doesn't depend on the file: see upload_sync.go.
+	metadata store.Overlay
+	source   *store.Source
+	// parameters is the part of store.Origin.Hash that doesn't depend on the file: see upload_sync.go.
 	parameters string
 
 	// options make the keys of the file's documents.
-	options importer.Options
+	options files.Options
 	// loader has the rules that an upload shares with snipctl import.
-	loader *loader.Loader
-	items  []parser.Item
+	loader *store.Loader
+	items  []sandbox.Item
 	// used is the memory of the items, and reserved how much was reserved for them.
 	used, reserved int64
 	releases       []func()
@@ -149,7 +149,7 @@ type upload struct {
 	firstQuota *wire.QuotaViolation
 	quotas     map[snippet.Owner]quotaRefusals
 	// overQuota has the documents that a quota has kept out.
-	overQuota []*importer.Document
+	overQuota []*files.Document
 	// refusedForCost is set once the leader has refused a step for the memory that it would take.
 	refusedForCost bool
 	// forcedIDs has the ids of the documents for which the file names an owner. It needs File.SentForceOwner.
@@ -177,14 +177,14 @@ func (u *upload) free() {
 }
 
 // prepare sets what follows from the request and the collection, and returns what the parser needs.
-func (u *upload) prepare(ctx context.Context) (importer.Options, modelWindow, error) {
+func (u *upload) prepare(ctx context.Context) (files.Options, modelWindow, error) {
 	o := u.o
 	coll, window, err := o.w.destination(ctx, o.Collection)
 	if err != nil {
-		return importer.Options{}, window, err
+		return files.Options{}, window, err
 	}
 	f := &u.file
-	options := importer.Options{
+	options := files.Options{
 		Window: window.tokens, Prefix: f.IDPrefix, ID: f.IDField, Title: f.TitleField, Text: f.TextFields,
 		Dates: f.Dates, Decimals: f.Decimals, InFolder: f.InFolder, Vector: f.VectorField, OwnerField: f.OwnerField,
 		Encoding: f.Encoding,
@@ -204,8 +204,8 @@ func (u *upload) prepare(ctx context.Context) (importer.Options, modelWindow, er
 	if f.Owner == nil && !o.Scope.IsZero() {
 		options.IDsPerOwner = false // for the parser: all documents that can be stored have the token's owner
 	}
-	u.loader = loader.New(u, u.options)
-	u.metadata = loader.NewOverlay(f.Metadata)
+	u.loader = store.New(u, u.options)
+	u.metadata = store.NewOverlay(f.Metadata)
 	u.source = u.newSource()
 	u.parameters = f.hashParameters(window.tokens)
 	return options, window, nil
@@ -218,7 +218,7 @@ func (u *upload) parse(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	keep := func(item parser.Item) error { return u.keep(ctx, item) }
+	keep := func(item sandbox.Item) error { return u.keep(ctx, item) }
 	u.result.Notes, err = o.w.opts.Parser.File(ctx, f.Name, f.Data, options, int(o.w.opts.Memory.FileLimit()), keep)
 	if err != nil {
 		return o.w.parserError(err, o.ID, fmt.Sprintf("the file %.200q can't be imported", u.file.Name))
@@ -246,7 +246,7 @@ func (u *upload) ownerOf(named *wire.Owner) snippet.Owner {
 }
 
 // keep adds an item, within the node's memory for uploads.
-func (u *upload) keep(ctx context.Context, item parser.Item) error {
+func (u *upload) keep(ctx context.Context, item sandbox.Item) error {
 	u.overlay(&item.Document) // first, because each copy of the metadata takes memory
 	u.items = append(u.items, item)
 	mark := len(u.source.Name) + len(u.file.Name)
@@ -259,7 +259,7 @@ func (u *upload) reserve(ctx context.Context, bytes int64) error {
 	u.used += bytes
 	if limit := memory.FileLimit(); u.used > limit {
 		reason := fmt.Sprintf("its documents take more than %d MiB", limit>>20)
-		return &parser.InputError{Reason: reason, Limit: true}
+		return &sandbox.InputError{Reason: reason, Limit: true}
 	}
 	if u.used > u.reserved {
 		n := min(u.used+reserveStep, memory.FileLimit()) - u.reserved
@@ -273,9 +273,9 @@ func (u *upload) reserve(ctx context.Context, bytes int64) error {
 	return nil
 }
 
-// parserError translates an error of package parser. what says which input failed.
+// parserError translates an error of package sandbox. what says which input failed.
 func (w *Writer) parserError(err error, requestID, what string) error {
-	input, isBadInput := errors.AsType[*parser.InputError](err)
+	input, isBadInput := errors.AsType[*sandbox.InputError](err)
 	switch {
 	case err == nil:
 		return nil
@@ -286,7 +286,7 @@ func (w *Writer) parserError(err error, requestID, what string) error {
 			w.opts.Logger.Warn("the parser crashed", "request_id", requestID, "stderr", input.Crash)
 		}
 		return apierr.New(wire.CodeInvalidFile, "", "%s: %.*s", what, maxFailureDetail, input)
-	case errors.Is(err, parser.ErrNoMemory):
+	case errors.Is(err, sandbox.ErrNoMemory):
 		return w.opts.Memory.Exhausted(fmt.Sprintf(
 			"%s now: %v; try again, send smaller parts, use snipctl import, or raise --memory-limit", what, err))
 	case errors.Is(err, context.DeadlineExceeded):

@@ -5,7 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -15,7 +15,7 @@ import (
 // importer applies File.Owner itself, because the owners decide which ids are duplicates.
 
 // overlay gives a document the request's metadata and expiry.
-func (u *upload) overlay(doc *importer.Document) {
+func (u *upload) overlay(doc *files.Document) {
 	doc.First.ExpiresAt = cmp.Or(u.file.ExpiresAt, doc.First.ExpiresAt)
 	before := len(doc.First.Metadata)
 	u.metadata.Apply(&doc.First)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/parser"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -14,11 +14,11 @@ import (
 // snippets that exceed its model's window, which may take a document over that limit. Such a text is divided again.
 
 // fitItems applies fit to all documents of a file.
-func (w modelWindow) fitItems(ctx context.Context, items []parser.Item) ([]parser.Item, error) {
+func (w modelWindow) fitItems(ctx context.Context, items []sandbox.Item) ([]sandbox.Item, error) {
 	if w.count == nil {
 		return items, nil
 	}
-	fitted := make([]parser.Item, 0, len(items))
+	fitted := make([]sandbox.Item, 0, len(items))
 	for len(items) > 0 {
 		parts := items[:countParts(items)]
 		items = items[len(parts):]
@@ -40,7 +40,7 @@ func (w modelWindow) fitItems(ctx context.Context, items []parser.Item) ([]parse
 
 // fitDocument applies fit to all snippets of a document. It leaves the groups and the estimate of bytes as they are,
 // because they decide the steps of the upload, which all releases must agree on.
-func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (err error) {
+func (w modelWindow) fitDocument(ctx context.Context, doc *files.Document) (err error) {
 	var lines []int // the parts of a snippet get its line
 	doc.Snippets = 0
 	before := 0 // snippets
@@ -66,11 +66,11 @@ func (w modelWindow) fitDocument(ctx context.Context, doc *importer.Document) (e
 }
 
 // countParts returns into how many items the importer has divided the snippets of the first one.
-func countParts(items []parser.Item) int {
+func countParts(items []sandbox.Item) int {
 	first := &items[0].Document.First
 	for n := 1; n < len(items); n++ {
 		next := &items[n].Document.First
-		follows := items[n-1].Document.Snippets == snippet.MaxSnippets && next.ID == importer.PartID(first.ID, n+1)
+		follows := items[n-1].Document.Snippets == snippet.MaxSnippets && next.ID == files.PartID(first.ID, n+1)
 		if !follows || items[n].Problem != "" || !sameOwner(first.Owner, next.Owner) {
 			return n
 		}
@@ -79,7 +79,7 @@ func countParts(items []parser.Item) int {
 }
 
 // divideAgain moves the snippets that a part has too many to the next part, and adds a part at the end if necessary.
-func divideAgain(parts []parser.Item) (divided []parser.Item) {
+func divideAgain(parts []sandbox.Item) (divided []sandbox.Item) {
 	var snippets []wire.SnippetInput
 	for i := range parts {
 		snippets = append(snippets, parts[i].Document.Whole().Snippets...)
@@ -87,11 +87,11 @@ func divideAgain(parts []parser.Item) (divided []parser.Item) {
 	for some := range slices.Chunk(snippets, snippet.MaxSnippets) {
 		i := len(divided)
 		in := parts[min(i, len(parts)-1)].Document.First // an added part has the title and metadata of the last one
-		in.ID = importer.PartID(parts[0].Document.First.ID, i+1)
+		in.ID = files.PartID(parts[0].Document.First.ID, i+1)
 		in.Snippets = some
-		doc, _ := importer.Item{Doc: in}.Divide() // the parser has checked the other limits, and no snippet has grown
+		doc, _ := files.Item{Doc: in}.Divide() // the parser has checked the other limits, and no snippet has grown
 		doc.Path = parts[0].Document.Path
-		divided = append(divided, parser.Item{Document: doc})
+		divided = append(divided, sandbox.Item{Document: doc})
 	}
 	return divided
 }

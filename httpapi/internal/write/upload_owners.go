@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"slices"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -54,7 +54,7 @@ func (u *upload) uploaderName() string {
 
 // namesOtherOwner reports whether a row is for another owner than the uploader. With a token for one owner none is,
 // because such a row is refused.
-func (u *upload) namesOtherOwner(doc *importer.Document) bool {
+func (u *upload) namesOtherOwner(doc *files.Document) bool {
 	return u.o.Scope.IsZero() && u.ownerOf(doc.First.Owner) != u.uploader()
 }
 
@@ -84,9 +84,9 @@ func (u *upload) findEarlierBatches(ctx context.Context) error {
 }
 
 // addEarlierBatch records the batches that wrote the stored version of a row, if that came from a file with this name.
-func (u *upload) addEarlierBatch(doc *importer.Document, stored storedDocument) error {
+func (u *upload) addEarlierBatch(doc *files.Document, stored storedDocument) error {
 	header := headerOf(stored.Document)
-	isFromFile := !u.hasOwnID(doc) || u.source.IsFile(new(loader.OriginOf(header)), u.file.Name)
+	isFromFile := !u.hasOwnID(doc) || u.source.IsFile(new(store.OriginOf(header)), u.file.Name)
 	last := batchID{stored.CreatedMs, stored.Revision}
 	// If a batch has recorded an uploader, its rows without one are their owner's own.
 	_, hasUploader := uploaderIn(header)
@@ -117,7 +117,7 @@ func (f *staleFinder) isFromUploader(key string, doc *wire.Document) bool {
 	if u.earlierBatches[batch] != nil {
 		u.earlierBatches.add(batch, owner)
 		if owner != u.uploader() {
-			f.byBatch[batch] = append(f.byBatch[batch], loader.Stored{Key: key, Revision: doc.Revision})
+			f.byBatch[batch] = append(f.byBatch[batch], store.Stored{Key: key, Revision: doc.Revision})
 		}
 	}
 	return owner == u.uploader()
@@ -136,11 +136,11 @@ func (f *staleFinder) addFromSharedBatches() {
 
 // uploaderIn returns the uploader as TYPE/ID, or "" for nobody, if a document records one.
 func uploaderIn(doc *wire.Document) (name string, ok bool) {
-	if from := loader.OriginOf(doc); from.NamedOwner || from.Owner != "" {
+	if from := store.OriginOf(doc); from.NamedOwner || from.Owner != "" {
 		return from.Owner, true
 	}
 	var fields map[string]any
 	_ = json.Unmarshal(doc.Metadata, &fields) // without metadata, it stays empty
-	name, ok = fields[loader.UploaderField].(string)
+	name, ok = fields[store.UploaderField].(string)
 	return name, ok
 }

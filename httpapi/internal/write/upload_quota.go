@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -27,7 +27,7 @@ type quotaRefusals struct {
 
 // noteQuota counts the refusal of a document, if it is a quota's. A document that names no owner isn't counted: it has
 // the owner of the one that it replaces, and the next one may have another owner, or none.
-func (u *upload) noteQuota(doc *importer.Document, violation *wire.QuotaViolation) {
+func (u *upload) noteQuota(doc *files.Document, violation *wire.QuotaViolation) {
 	owner := u.ownerOf(doc.First.Owner)
 	if violation == nil || owner.IsZero() {
 		return
@@ -46,23 +46,23 @@ func (u *upload) noteQuota(doc *importer.Document, violation *wire.QuotaViolatio
 //
 // A retry can't tell the documents that replaceStale has created in the first attempt from those that were there
 // before. So it proposes them, under keys that the first attempt hasn't used, and they are written a second time.
-func (u *upload) withinQuota(ctx context.Context, docs []*importer.Document) ([]*importer.Document, error) {
-	refusalsOf := func(doc *importer.Document) quotaRefusals { return u.quotas[u.ownerOf(doc.First.Owner)] }
-	var onlyIfStored []*importer.Document
+func (u *upload) withinQuota(ctx context.Context, docs []*files.Document) ([]*files.Document, error) {
+	refusalsOf := func(doc *files.Document) quotaRefusals { return u.quotas[u.ownerOf(doc.First.Owner)] }
+	var onlyIfStored []*files.Document
 	for _, doc := range docs {
 		if count := refusalsOf(doc).count; count >= refusalsForNew && count < refusalsForAll {
 			onlyIfStored = append(onlyIfStored, doc)
 		}
 	}
-	isStored := map[*importer.Document]bool{}
-	err := u.readVersions(ctx, onlyIfStored, func(doc *importer.Document, _ storedDocument) error {
+	isStored := map[*files.Document]bool{}
+	err := u.readVersions(ctx, onlyIfStored, func(doc *files.Document, _ storedDocument) error {
 		isStored[doc] = true
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	var worthProposing []*importer.Document
+	var worthProposing []*files.Document
 	for _, doc := range docs {
 		if refusals := refusalsOf(doc); refusals.count < refusalsForNew || isStored[doc] {
 			worthProposing = append(worthProposing, doc)
@@ -102,8 +102,8 @@ func (u *upload) replaceStale(ctx context.Context) error {
 
 // lastVersions returns, for each document, the last one in the file with its id and owner. An export may have an id
 // twice. Its last line wins, and may be stored already, so an earlier line must not be written after it.
-func (u *upload) lastVersions(docs []*importer.Document) (versions []*importer.Document) {
-	last := make(map[snippet.Key]*importer.Document, len(u.items))
+func (u *upload) lastVersions(docs []*files.Document) (versions []*files.Document) {
+	last := make(map[snippet.Key]*files.Document, len(u.items))
 	for i := range u.items {
 		doc := &u.items[i].Document
 		last[u.idAndOwner(doc)] = doc
@@ -115,6 +115,6 @@ func (u *upload) lastVersions(docs []*importer.Document) (versions []*importer.D
 }
 
 // idAndOwner returns the key that a document would have if ids were per owner.
-func (u *upload) idAndOwner(doc *importer.Document) snippet.Key {
+func (u *upload) idAndOwner(doc *files.Document) snippet.Key {
 	return snippet.KeyOf(doc.First.ID, u.ownerOf(doc.First.Owner))
 }

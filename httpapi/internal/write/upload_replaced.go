@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -15,7 +15,7 @@ func (u *upload) findReplaced(ctx context.Context) error {
 	sameText := func(old snippet.Snippet, now wire.SnippetInput) bool { return old.Content == now.Content }
 	sample := u.readable()
 	sample = sample[:min(len(sample), FileBatchDocuments)] // they stand for a file with many
-	return u.readVersions(ctx, sample, func(doc *importer.Document, stored storedDocument) error {
+	return u.readVersions(ctx, sample, func(doc *files.Document, stored storedDocument) error {
 		// The stored texts may be far larger than the file, so they are read only while no difference is known.
 		if u.result.Replaced || stored.SnippetCount != doc.Snippets {
 			u.result.Replaced = true
@@ -29,9 +29,9 @@ func (u *upload) findReplaced(ctx context.Context) error {
 
 // readVersions calls use for each of the documents that is stored with the same id and owner.
 func (u *upload) readVersions(
-	ctx context.Context, docs []*importer.Document, use func(*importer.Document, storedDocument) error,
+	ctx context.Context, docs []*files.Document, use func(*files.Document, storedDocument) error,
 ) error {
-	byKey := map[snippet.Key][]*importer.Document{} // a file may have an id twice
+	byKey := map[snippet.Key][]*files.Document{} // a file may have an id twice
 	for _, doc := range docs {
 		key := u.options.Key(doc.First.ID, doc.First.Owner)
 		if snippet.ValidateDocumentKey("id", key) == nil {

@@ -11,18 +11,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
-	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file applies the rules of loader.Source to an upload.
+// This file applies the rules of store.Source to an upload.
 
-func (u *upload) newSource() *loader.Source {
+func (u *upload) newSource() *store.Source {
 	f := &u.file
 	name := cmp.Or(f.Source, f.Folder)
-	return &loader.Source{
+	return &store.Source{
 		Name: name, Options: u.options, OwnersToken: !u.o.Scope.IsZero(),
 		Tracked: f.InFolder && name != "", InFolder: f.InFolder, Sync: f.Sync, Replace: f.Replace,
 		IsAlias:   func(name string) bool { return name == f.Folder },
@@ -31,7 +31,7 @@ func (u *upload) newSource() *loader.Source {
 }
 
 // readable returns the documents that the parser could read.
-func (u *upload) readable() (docs []*importer.Document) {
+func (u *upload) readable() (docs []*files.Document) {
 	for i := range u.items {
 		if u.items[i].Problem == "" {
 			docs = append(docs, &u.items[i].Document)
@@ -40,18 +40,18 @@ func (u *upload) readable() (docs []*importer.Document) {
 	return docs
 }
 
-func (u *upload) itemOf(doc *importer.Document) *importer.Item {
-	return &importer.Item{Doc: doc.Whole(), File: u.file.Name, Path: doc.Path, Lines: doc.Lines, Exported: doc.Exported}
+func (u *upload) itemOf(doc *files.Document) *files.Item {
+	return &files.Item{Doc: doc.Whole(), File: u.file.Name, Path: doc.Path, Lines: doc.Lines, Exported: doc.Exported}
 }
 
 // place gives the documents their final ids and their origin, or refuses the file. It writes nothing, so two uploads
 // that create the same id at the same moment can both pass.
 func (u *upload) place(ctx context.Context) error {
 	docs := u.readable()
-	added := map[*importer.Document]map[string]json.RawMessage{}
+	added := map[*files.Document]map[string]json.RawMessage{}
 	dropped := 0
 	for some := range slices.Chunk(docs, FileBatchDocuments) {
-		items := make([]*importer.Item, len(some))
+		items := make([]*files.Item, len(some))
 		for i, doc := range some {
 			items[i] = u.itemOf(doc)
 		}
@@ -60,7 +60,7 @@ func (u *upload) place(ctx context.Context) error {
 			return err
 		}
 		for i, doc := range some {
-			if conflict, ok := errors.AsType[*loader.ConflictError](items[i].Err); ok {
+			if conflict, ok := errors.AsType[*store.ConflictError](items[i].Err); ok {
 				return apierr.New(wire.CodeSourceConflict, "", "nothing of the file %.200q is stored: %s", u.file.Name,
 					conflict.Advise(wire.ParamIDPrefix, "the parameter source", wire.ParamReplace+"=true"))
 			}
@@ -98,7 +98,7 @@ func (u *upload) place(ctx context.Context) error {
 
 // mark records their origin in the documents, and gives them the fields that were added to their stored versions. It
 // leaves their estimates of bytes as they are, which decide the steps of the upload.
-func (u *upload) mark(docs []*importer.Document, added map[*importer.Document]map[string]json.RawMessage) {
+func (u *upload) mark(docs []*files.Document, added map[*files.Document]map[string]json.RawMessage) {
 	sum := ""
 	keys := map[string]bool{} // an export may have an id twice
 	if u.source.FileOrigin(u.file.Name).IsTracked() {
@@ -117,25 +117,25 @@ func (u *upload) mark(docs []*importer.Document, added map[*importer.Document]ma
 			origin.Hash = sum
 			origin.Documents = len(keys) + len(u.items) - len(docs) // so that a file with failures is sent again
 		}
-		loader.KeepFields(&doc.First, added[doc])
+		store.KeepFields(&doc.First, added[doc])
 		origin.AddTo(&doc.First)
 		if !u.file.Sync || u.file.Source != "" {
 			continue
 		}
 		// The next version may reach a node of 307f70b. A row of an export may bring the uploader of another file
 		// along, which must not stay.
-		hasUploader := bytes.Contains(doc.First.Metadata, []byte(`"`+loader.UploaderField+`":`))
+		hasUploader := bytes.Contains(doc.First.Metadata, []byte(`"`+store.UploaderField+`":`))
 		if u.namesOtherOwner(doc) || hasUploader {
-			importer.SetMetadata(&doc.First, loader.UploaderField, u.uploaderName())
+			files.SetMetadata(&doc.First, store.UploaderField, u.uploaderName())
 		}
-		importer.SetMetadata(&doc.First, loader.UploadField, u.file.IDPrefix+u.file.Name)
+		files.SetMetadata(&doc.First, store.UploadField, u.file.IDPrefix+u.file.Name)
 	}
 }
 
 // mayBeEarlierVersion reports whether the origin of a document that was found by the file's name allows that it came
 // from this file. Files of one name in several sources have different rows, which must not delete each other.
 func (u *upload) mayBeEarlierVersion(doc *wire.Document) bool {
-	from, now := loader.OriginOf(doc), u.source.FileOrigin(u.file.Name)
+	from, now := store.OriginOf(doc), u.source.FileOrigin(u.file.Name)
 	switch {
 	case from.File == "", u.file.Replace && u.source.IsNamedAfter(doc.ID, u.file.Name):
 		return true
@@ -151,5 +151,5 @@ func (u *upload) mayBeEarlierVersion(doc *wire.Document) bool {
 // has skipped it, as it skips generated code.
 func (f *File) isEmptied() bool {
 	isBlank := len(bytes.TrimSpace(f.Data)) == 0
-	return isBlank || importer.MayHaveDocuments(f.Name) && !importer.IsOneDocument(f.Name)
+	return isBlank || files.MayHaveDocuments(f.Name) && !files.IsOneDocument(f.Name)
 }

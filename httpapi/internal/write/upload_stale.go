@@ -11,22 +11,22 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
-	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A document is stale if it came from an earlier version of the file, and the uploaded one no longer has it. Two things
-// tell where a document came from: an id that the importer has made of the file's name, and its loader.Origin. Stale
+// tell where a document came from: an id that the importer has made of the file's name, and its store.Origin. Stale
 // documents with such ids are always deleted. The others need File.Sync, because monthly files may share a name.
 //
 // Documents of other owners need more proof: see upload_owners.go.
 
 // hasOwnID reports whether a document's id is not made of the file's name.
-func (u *upload) hasOwnID(doc *importer.Document) bool {
+func (u *upload) hasOwnID(doc *files.Document) bool {
 	name, _ := u.options.FileInID(doc.First.ID, u.file.Name)
 	return name == ""
 }
@@ -35,7 +35,7 @@ func (u *upload) hasOwnID(doc *importer.Document) bool {
 // never missing.
 func (u *upload) handleStale(ctx context.Context) error {
 	found, err := u.findStale(ctx)
-	var obsolete []loader.Stored
+	var obsolete []store.Stored
 	for _, doc := range found.stale {
 		if u.file.Sync || !found.needsSync[doc.Key] {
 			obsolete = append(obsolete, doc)
@@ -85,7 +85,7 @@ type staleFinder struct {
 	inFile map[snippet.Key]bool
 	seen   map[string]bool
 
-	stale []loader.Stored
+	stale []store.Stored
 	// needsSync has the keys of those that only File.Sync deletes.
 	needsSync map[string]bool
 	// owner is the uploader while only the uploader's documents can be stale. Otherwise it is zero.
@@ -93,7 +93,7 @@ type staleFinder struct {
 	// unproven counts the documents that would be stale if they were known to be from the uploader's file.
 	unproven int
 	// byBatch has those of them that are from one of upload.earlierBatches.
-	byBatch map[batchID][]loader.Stored
+	byBatch map[batchID][]store.Stored
 }
 
 // findStale returns a finder with the stale documents. After an error, it may have only some.
@@ -105,7 +105,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 		inFile:    make(map[snippet.Key]bool, len(u.items)),
 		seen:      map[string]bool{},
 		needsSync: map[string]bool{},
-		byBatch:   map[batchID][]loader.Stored{},
+		byBatch:   map[batchID][]store.Stored{},
 	}
 	rowPrefix := "" // how the ids of the file's numbered rows begin, if it has any
 	for i := range u.items {
@@ -113,7 +113,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 		f.inFile[u.idAndOwner(doc)] = true
 		name, numbered := u.options.FileInID(doc.First.ID, u.file.Name)
 		if name != "" { // the texts in an archive or an export are found by the mark, like rows with ids
-			u.loader.NoteText(&importer.Item{Doc: doc.First, File: strings.TrimPrefix(name, u.options.Prefix)})
+			u.loader.NoteText(&files.Item{Doc: doc.First, File: strings.TrimPrefix(name, u.options.Prefix)})
 		}
 		if numbered {
 			rowPrefix = name + ":"
@@ -124,7 +124,7 @@ func (u *upload) findStale(ctx context.Context) (*staleFinder, error) {
 	if err == nil && rowPrefix != "" {
 		err = f.findNumberedRows(ctx, rowPrefix)
 	}
-	if err == nil && (u.file.Sync || u.ownIDs || !importer.IsOneDocument(u.file.Name)) {
+	if err == nil && (u.file.Sync || u.ownIDs || !files.IsOneDocument(u.file.Name)) {
 		err = f.findMarked(ctx)
 	}
 	f.addFromSharedBatches()
@@ -148,8 +148,8 @@ func (f *staleFinder) findNumberedRows(ctx context.Context, prefix string) error
 
 func (f *staleFinder) findMarked(ctx context.Context) error {
 	filter, err := filterOf(map[string]any{"$or": []map[string]string{
-		{loader.OriginField + ".file": f.u.source.FileOrigin(f.u.file.Name).File},
-		{loader.UploadField: f.u.file.IDPrefix + f.u.file.Name},
+		{store.OriginField + ".file": f.u.source.FileOrigin(f.u.file.Name).File},
+		{store.UploadField: f.u.file.IDPrefix + f.u.file.Name},
 	}})
 	if err != nil {
 		return err
@@ -209,12 +209,12 @@ func (f *staleFinder) add(d *snippet.Document) {
 		return
 	}
 	// A client may have given its own document an id like faq.csv:9. It has no mark then, unlike the file's rows.
-	mayBeClients := !f.u.replacesUnmarked && loader.OriginOf(doc).File == ""
+	mayBeClients := !f.u.replacesUnmarked && store.OriginOf(doc).File == ""
 	if mayBeClients || !f.u.source.IsNamedAfter(doc.ID, f.u.file.Name) {
 		f.needsSync[key] = true
 	}
 	if f.isStale(key, doc) {
-		f.stale = append(f.stale, loader.Stored{Key: key, Revision: d.Revision})
+		f.stale = append(f.stale, store.Stored{Key: key, Revision: d.Revision})
 	}
 }
 
@@ -249,7 +249,7 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 // deleteUnchanged deletes all of the documents that haven't changed, or fails. That is safe to repeat, so it needs no
 // idempotency keys. If the documents all have one owner, naming it keeps other shards out of the write.
 func (u *upload) deleteUnchanged(
-	ctx context.Context, docs []loader.Stored, owner snippet.Owner,
+	ctx context.Context, docs []store.Stored, owner snippet.Owner,
 ) (deleted int, err error) {
 	for some := range slices.Chunk(docs, snippet.MaxOwnerDelete) {
 		var left []*command.FoundDocument

@@ -12,16 +12,16 @@ import (
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
-	"github.com/snipdb/snipdb/httpapi/loader"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A client syncs a folder in three steps: it asks which files to send, uploads them, and asks again with Delete. The
-// node keeps nothing in between. It compares each file with loader.Origin.Hash, which is the file's contentToken
+// node keeps nothing in between. It compares each file with store.Origin.Hash, which is the file's contentToken
 // followed by the hash of the upload's parameters. So a renamed file is recognised even if the parameters have changed.
 
 const (
@@ -38,15 +38,15 @@ func contentToken(sha256 string) string {
 }
 
 // fileToken stands for a path in wire.FileToSend.TakesOver.
-func fileToken(file string) string { return loader.ShortHash(file, 9) + "." }
+func fileToken(file string) string { return store.ShortHash(file, 9) + "." }
 
 // hashParameters returns a hash of all that shapes a file's documents, apart from its bytes and its name.
 func (f *File) hashParameters(window int) string {
 	all, _ := json.Marshal([]any{ // the metadata has been validated
-		importer.Version(), window, f.Metadata, f.ExpiresAt, f.Encoding, f.IDField, f.TitleField, f.TextFields,
+		files.Version(), window, f.Metadata, f.ExpiresAt, f.Encoding, f.IDField, f.TitleField, f.TextFields,
 		f.VectorField, f.OwnerField, f.Dates, f.Decimals,
 	})
-	return loader.ShortHash(string(all), 6)
+	return store.ShortHash(string(all), 6)
 }
 
 // storedFile is what the documents of one file say about it.
@@ -59,7 +59,7 @@ type storedFile struct {
 	hasOwnIDs bool
 	wasHeld   bool
 	// docs is set only if the folder lacks the file.
-	docs []loader.Stored
+	docs []store.Stored
 }
 
 // isWhole reports whether one version of the file is stored in full. snipctl records no count.
@@ -95,7 +95,7 @@ func (o *Operation) Sync(ctx context.Context, f File, in *wire.SyncInput) (*wire
 	if !in.Delete {
 		return result, nil
 	}
-	var docs []loader.Stored
+	var docs []store.Stored
 	for _, file := range result.Missing {
 		docs = append(docs, stored[file].docs...)
 	}
@@ -113,7 +113,7 @@ func (o *Operation) Sync(ctx context.Context, f File, in *wire.SyncInput) (*wire
 // itself, which may never have been part of the folder's sync.
 func (u *upload) readSource(ctx context.Context, listed map[string]string) (map[string]*storedFile, error) {
 	names := []string{u.source.Name, cmp.Or(u.file.Folder, u.source.Name)}
-	filter, err := filterOf(map[string]any{loader.OriginField + ".folder": map[string]any{"$in": names}})
+	filter, err := filterOf(map[string]any{store.OriginField + ".folder": map[string]any{"$in": names}})
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (u *upload) readSource(ctx context.Context, listed map[string]string) (map[
 	query := snippet.ListQuery{Filter: filter, Owner: u.uploader(), NowMs: u.o.w.opts.Now().UnixMilli()}
 	err = u.each(ctx, query, func(d *snippet.Document) bool {
 		doc := headerOf(d)
-		from := loader.OriginOf(doc)
+		from := store.OriginOf(doc)
 		_, isListed := listed[from.File]
 		if !u.source.Has(doc, &from) || !isListed && !from.IsTracked() {
 			return true
@@ -141,7 +141,7 @@ func (u *upload) readSource(ctx context.Context, listed map[string]string) (map[
 		file.hasOwnIDs = file.hasOwnIDs || !u.source.IsNamedAfter(doc.ID, from.File)
 		file.wasHeld = file.wasHeld || from.Held != ""
 		if !isListed {
-			file.docs = append(file.docs, loader.Stored{Key: string(d.Key()), Revision: d.Revision})
+			file.docs = append(file.docs, store.Stored{Key: string(d.Key()), Revision: d.Revision})
 			noMemory = u.reserveForSync(ctx, len(d.Key())+pathOverhead)
 		}
 		return noMemory == nil
@@ -174,7 +174,7 @@ func findMissing(in *wire.SyncInput, listed map[string]string, stored map[string
 	skipped, failed := setOf(in.Skipped), setOf(in.Failed)
 	contents := map[string]bool{}
 	for file, content := range listed {
-		if content != "" && !failed[file] && importer.MayHaveDocuments(file) {
+		if content != "" && !failed[file] && files.MayHaveDocuments(file) {
 			contents[content] = true
 		}
 	}
@@ -184,22 +184,22 @@ func findMissing(in *wire.SyncInput, listed map[string]string, stored map[string
 			mayBeRenamed[path.Ext(file)] = file
 		}
 	}
-	missing := map[string]loader.Absence{}
+	missing := map[string]store.Absence{}
 	for name, file := range stored {
 		switch {
 		case file.docs == nil || isBelow(name, failed):
 		case isBelow(name, skipped) || file.wasHeld:
-			missing[name] = loader.Skipped
+			missing[name] = store.Skipped
 		case contents[contentToken(file.sum)]:
-			missing[name] = loader.Renamed
+			missing[name] = store.Renamed
 		default:
-			missing[name] = loader.Gone
+			missing[name] = store.Gone
 		}
 	}
-	held := loader.HoldBack(len(stored), missing)
+	held := store.HoldBack(len(stored), missing)
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		why := held[name]
-		if other := mayBeRenamed[path.Ext(name)]; other != "" && why == "" && missing[name] != loader.Renamed {
+		if other := mayBeRenamed[path.Ext(name)]; other != "" && why == "" && missing[name] != store.Renamed {
 			why = fmt.Sprintf("documents stay until %.200q is stored, which may replace them", other)
 		}
 		if why == "" || in.Force {
@@ -214,7 +214,7 @@ func findMissing(in *wire.SyncInput, listed map[string]string, stored map[string
 }
 
 // findChanged sets the result's Send and Unknown. Call findMissing first.
-func (u *upload) findChanged(files []wire.SyncFile, stored map[string]*storedFile, result *wire.SyncResult) {
+func (u *upload) findChanged(listing []wire.SyncFile, stored map[string]*storedFile, result *wire.SyncResult) {
 	// A file may take the ids of the missing files. If those are many, it was probably renamed without a change.
 	var leaving []string
 	byContent := map[string]string{}
@@ -225,10 +225,10 @@ func (u *upload) findChanged(files []wire.SyncFile, stored map[string]*storedFil
 		}
 	}
 	common := strings.Join(leaving[:min(len(leaving), maxTakenOver)], "")
-	for _, file := range files {
+	for _, file := range listing {
 		was, content := stored[file.Path], contentToken(file.SHA256)
 		switch {
-		case was == nil && !importer.MayHaveDocuments(file.Path):
+		case was == nil && !files.MayHaveDocuments(file.Path):
 			result.Unknown = append(result.Unknown, file.Path)
 		case !was.isWhole() || was.sum != content+u.parameters:
 			takesOver := common

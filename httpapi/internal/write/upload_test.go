@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
-	"github.com/snipdb/snipdb/httpapi/parser"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 func TestAnUploadThatIsNotParsedInTimeSaysWhatToDo(t *testing.T) {
 	m := wordModel{perWord: 1}
-	stalled := parser.NewPool(parser.Options{Command: []string{"sleep", "60"}})
+	stalled := sandbox.NewPool(sandbox.Options{Command: []string{"sleep", "60"}})
 	w := New(m, Options{Embedders: m, Memory: m, Parser: stalled, MaxTimeout: time.Minute})
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()

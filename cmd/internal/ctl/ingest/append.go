@@ -12,8 +12,8 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -34,7 +34,7 @@ const (
 // put writes a document in one request or, if it is from an export and too large for the nodes, by appends. created is
 // the revision of a new document, and otherwise 0.
 func (r *importRun) put(
-	ctx context.Context, doc *importer.Document, opts ...client.WriteOption,
+	ctx context.Context, doc *files.Document, opts ...client.WriteOption,
 ) (created uint64, _ error) {
 	mayAppend := doc.Exported && len(doc.Rest) > 0
 	if mayAppend && doc.Bytes > maxRequestBytes {
@@ -146,7 +146,7 @@ func (a *appender) writeNext(ctx context.Context, stored *wire.Document) (revisi
 		next.Metadata = nil // it would count toward the group's size
 	}
 	next.Snippets = next.Snippets[from:min(from+snippet.MaxBatch, len(next.Snippets))]
-	groups, err := importer.Item{Doc: next}.Divide()
+	groups, err := files.Item{Doc: next}.Divide()
 	if err != nil {
 		return 0, err
 	}
@@ -155,7 +155,7 @@ func (a *appender) writeNext(ctx context.Context, stored *wire.Document) (revisi
 	var meta client.Meta
 	if stored == nil {
 		if to < len(a.doc.Snippets) {
-			importer.SetMetadata(&next, incompleteField, a.mark(to))
+			files.SetMetadata(&next, incompleteField, a.mark(to))
 		}
 		var created *wire.Document
 		created, meta, err = a.run.cl.PutDocument(ctx, a.run.name, next.ID, next, client.IfAbsent())
@@ -207,7 +207,7 @@ func (a *appender) giveUp(ctx context.Context, stored *wire.Document, failure er
 	if stored == nil {
 		return failure
 	}
-	deleted, err := a.run.Delete(ctx, []loader.Stored{{Key: a.run.keyOf(&a.doc), Revision: stored.Revision}})
+	deleted, err := a.run.Delete(ctx, []store.Stored{{Key: a.run.keyOf(&a.doc), Revision: stored.Revision}})
 	if deleted == 0 {
 		return a.brokenOff(errors.Join(failure, err))
 	}

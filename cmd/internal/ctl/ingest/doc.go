@@ -1,4 +1,4 @@
-// Package ingest writes what package importer reads into a collection, for snipctl import. With --sync and --watch, it
+// Package ingest writes what package files reads into a collection, for snipctl import. With --sync and --watch, it
 // keeps the collection equal to a folder. deploy/manual/FILES.md says what users must know; the rules are here.
 //
 // # Files
@@ -16,10 +16,10 @@
 //   - owner.go has the checks of --owner.
 //   - documents.go reads and deletes stored documents.
 //
-// An import has no local state. All it knows of earlier runs is the documents' loader.Origin. source.go applies
-// loader.Source to a named file or folder, and refuses a file before its first write. The steps of a sync are:
+// An import has no local state. All it knows of earlier runs is the documents' store.Origin. source.go applies
+// store.Source to a named file or folder, and refuses a file before its first write. The steps of a sync are:
 //
-//  1. folder.go finds the documents of the source, and sets aside those that loader.HoldBack names: this run neither
+//  1. folder.go finds the documents of the source, and sets aside those that store.HoldBack names: this run neither
 //     deletes nor replaces them. files.go inspects the folder for this step.
 //  2. sync.go compares the files with the documents, and passes on the changes. If a text has moved to another
 //     document, text.go, versions.go and metadata.go carry over the metadata that users have added. groups.go postpones
@@ -40,5 +40,5 @@
 // # A new field of a document
 //
 // This package passes documents on whole, so a new field needs no code here. If the field counts toward a quota, see
-// package loader.
+// package store.
 package ingest

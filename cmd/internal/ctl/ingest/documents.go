@@ -8,7 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -16,8 +16,8 @@ import (
 // lookupDocuments is how many documents one request names by id.
 const lookupDocuments = 500
 
-// collection reads and deletes the documents of the import's collection by key: see importer.Options.Key. Together with
-// the writes of importRun, its exported methods implement loader.Collection.
+// collection reads and deletes the documents of the import's collection by key: see files.Options.Key. Together with
+// the writes of importRun, its exported methods implement store.Collection.
 type collection struct {
 	cl          *client.Client
 	name        string
@@ -96,8 +96,8 @@ func (c collection) remove(ctx context.Context, keys []string) (deleted int, err
 	return deleted, nil
 }
 
-// Delete implements loader.Collection.
-func (c collection) Delete(ctx context.Context, docs []loader.Stored) (deleted int, err error) {
+// Delete implements store.Collection.
+func (c collection) Delete(ctx context.Context, docs []store.Stored) (deleted int, err error) {
 	var unconditional []string
 	for _, doc := range docs {
 		if doc.Revision == 0 {
@@ -117,7 +117,7 @@ func (c collection) Delete(ctx context.Context, docs []loader.Stored) (deleted i
 	return deleted + removed, err
 }
 
-// Quota implements loader.Collection.
+// Quota implements store.Collection.
 func (c collection) Quota(ctx context.Context) (quota wire.Quota, ownersToken bool, err error) {
 	settings, ownersToken, err := c.settings(ctx, false)
 	switch {
@@ -129,7 +129,7 @@ func (c collection) Quota(ctx context.Context) (quota wire.Quota, ownersToken bo
 	return *cmp.Or(settings.Quota, &wire.Quota{}), ownersToken, nil
 }
 
-// Usage implements loader.Collection.
+// Usage implements store.Collection.
 func (c collection) Usage(ctx context.Context, owner *wire.Owner) (wire.Usage, error) {
 	page, _, err := c.cl.ListUsage(ctx, c.name, client.UsageQuery{Owner: owner.OrAny()}, remote.Linearizable)
 	if err != nil {

@@ -3,7 +3,7 @@ package ingest
 import (
 	"testing"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -17,7 +17,7 @@ func TestARecordIsRecognisedWithoutItsSpeakerAndCells(t *testing.T) {
 		"pays late or never":            false,
 		"Ana: pays":                     false,
 	} {
-		item := &importer.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
+		item := &files.Item{File: "f.csv", Doc: wire.DocumentInput{ID: "7", Content: wire.Content{text}}}
 		if got := (&folderSync{placer: &placer{}}).isEarlierImport(stored, item); got != want {
 			t.Errorf("%q: got %v", text, got)
 		}
@@ -29,7 +29,7 @@ func TestARowIsRecognisedWithItsUnparsedVector(t *testing.T) {
 	stored.Snippets = []wire.Snippet{{Content: "Ana: pays late\n\nTown: Leeds"}}
 	for text, want := range map[string]bool{"pays late": true, "pays": false} {
 		doc := wire.DocumentInput{ID: "7", Snippets: []wire.SnippetInput{{Content: text}}}
-		item := &importer.Item{File: "f.csv", Doc: doc}
+		item := &files.Item{File: "f.csv", Doc: doc}
 		if got := (&folderSync{placer: &placer{}}).isEarlierImport(stored, item); got != want {
 			t.Errorf("%q: got %v", text, got)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -152,8 +152,8 @@ func (j *Job) checkMetric(ctx context.Context, exported wire.CollectionInput, st
 		if s.EmbeddedBy == wire.EmbeddedByEmbedder && stored.Embedder != "" {
 			return false
 		}
-		vector := importer.VectorOf(s)
-		return len(vector) > 0 && math.Abs(importer.Dot(vector, vector)-1) > rounding
+		vector := files.VectorOf(s)
+		return len(vector) > 0 && math.Abs(files.Dot(vector, vector)-1) > rounding
 	}
 	id, err := j.findDocument(ctx, func(doc *wire.DocumentInput) bool {
 		return slices.ContainsFunc(doc.Snippets, wouldBeAltered)

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 )
 
 // This file answers questions about the folder as it is now. Paths are below the folder, with slashes.
@@ -69,9 +69,9 @@ func (s *folderSync) findRenamed(ctx context.Context) (map[*storedDocument]bool,
 	return renamed, nil
 }
 
-// onlyFiles is an importer.Previous that makes the importer skip all other files, by calling them unchanged.
+// onlyFiles is a files.Previous that makes the importer skip all other files, by calling them unchanged.
 type onlyFiles struct {
-	previous importer.Previous // may be nil
+	previous files.Previous // may be nil
 	wanted   func(file string) bool
 }
 
@@ -88,7 +88,7 @@ func (p onlyFiles) FileOf(key string) string {
 
 // hashes returns all that an earlier import may have stored as the hash of a file. The hash covers the window, and an
 // import that couldn't read the collection's settings has assumed usualWindow.
-func (s *folderSync) hashes(file importer.File) []string {
+func (s *folderSync) hashes(file files.File) []string {
 	hashes := s.options.Hashes(file)
 	if s.options.Window == 0 {
 		assumed := s.options

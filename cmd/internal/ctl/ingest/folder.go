@@ -10,7 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -21,9 +21,9 @@ import (
 func (s *folderSync) load(ctx context.Context) error {
 	var all []*storedDocument
 	newest := map[string]*storedDocument{} // by Origin.Source, of the documents without Origin.Inode
-	tracked := map[string]any{loader.OriginField + ".source": map[string]bool{"$exists": true}}
+	tracked := map[string]any{store.OriginField + ".source": map[string]bool{"$exists": true}}
 	filter := map[string]any{"$or": []any{tracked, s.filter()}}
-	err := s.listMatching(ctx, filter, func(doc *wire.Document, from loader.Origin) {
+	err := s.listMatching(ctx, filter, func(doc *wire.Document, from store.Origin) {
 		stored := &storedDocument{
 			Origin: from, key: s.key(doc), owner: doc.Owner, updated: doc.UpdatedAt.Time,
 			complete: from.Snippets == doc.SnippetCount, added: from.AddedFields(doc.Metadata),
@@ -63,7 +63,7 @@ func (s *folderSync) recordName(ctx context.Context) error {
 		}
 		// OriginOf may have inferred the fields, and can't do so again once the document is patched.
 		changes := map[string]string{"folder": s.source.Name, "inode": "", "fields": doc.Fields}
-		patch, _ := json.Marshal(map[string]any{loader.OriginField: changes}) // strings can't fail
+		patch, _ := json.Marshal(map[string]any{store.OriginField: changes}) // strings can't fail
 		operation := operationOn(doc.key, wire.OpPatchDoc)
 		operation.Patch = &wire.DocumentPatch{Metadata: patch}
 		patches = append(patches, operation)
@@ -79,7 +79,7 @@ func (s *folderSync) recordName(ctx context.Context) error {
 
 // holdBack removes from s.own the documents that this run neither deletes nor replaces.
 func (s *folderSync) holdBack(ctx context.Context) error {
-	missing := map[string]loader.Absence{}
+	missing := map[string]store.Absence{}
 	stored := 0
 	for file, docs := range s.byFile {
 		// Installed packages don't count as held back, or every later sync would fail.
@@ -91,15 +91,15 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 		stored++
 		switch doc := docs[0]; {
 		case s.isGone(doc) && (s.mayExist(file) || doc.Held != ""):
-			missing[file] = loader.Skipped
+			missing[file] = store.Skipped
 		case s.isGone(doc):
-			missing[file] = loader.Gone
+			missing[file] = store.Gone
 		case s.isEmptied(doc) && !slices.Contains(plainText, extensionOf(file)): // an empty note is a document
-			missing[file] = loader.Gone
+			missing[file] = store.Gone
 		}
 	}
-	held := loader.HoldBack(stored, missing)
-	isRenamable := func(file string) bool { return missing[file] == loader.Gone }
+	held := store.HoldBack(stored, missing)
+	isRenamable := func(file string) bool { return missing[file] == store.Gone }
 	if slices.ContainsFunc(slices.Collect(maps.Keys(held)), isRenamable) { // only then is it worth reading ahead
 		renamed, err := s.findRenamed(ctx)
 		if err != nil {
@@ -108,10 +108,10 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 		for file := range held {
 			isLeft := func(doc *storedDocument) bool { return !renamed[doc] }
 			if isRenamable(file) && !slices.ContainsFunc(s.byFile[file], isLeft) {
-				missing[file] = loader.Renamed
+				missing[file] = store.Renamed
 			}
 		}
-		held = loader.HoldBack(stored, missing)
+		held = store.HoldBack(stored, missing)
 	}
 	for file, why := range held {
 		s.keep(len(s.byFile[file]), why)

@@ -8,8 +8,8 @@ import (
 	"iter"
 	"net/http"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -20,13 +20,13 @@ import (
 // withoutGroups yields the items, except for those that must be written together and may not fit the quota. With a
 // quota, the changed items come last, or whenever maxHeldBytes of them are waiting.
 func (s *folderSync) withoutGroups(
-	ctx context.Context, l *loader.Loader, items iter.Seq[importer.Item],
-) iter.Seq[importer.Item] {
-	return func(yield func(importer.Item) bool) {
-		var waiting []importer.Item
+	ctx context.Context, l *store.Loader, items iter.Seq[files.Item],
+) iter.Seq[files.Item] {
+	return func(yield func(files.Item) bool) {
+		var waiting []files.Item
 		waitingBytes := 0
-		stop := func(item importer.Item, err error) {
-			yield(importer.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)})
+		stop := func(item files.Item, err error) {
+			yield(files.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", files.ErrInput, err)})
 		}
 		flush := func() bool {
 			rest, err := s.postponeGroups(ctx, l, waiting)
@@ -60,7 +60,7 @@ func (s *folderSync) withoutGroups(
 				continue
 			}
 			// The run ends at this error, so the items that were read before it must come first.
-			if errors.Is(item.Err, importer.ErrInput) && !flush() {
+			if errors.Is(item.Err, files.ErrInput) && !flush() {
 				return
 			}
 			if !yield(item) {
@@ -74,8 +74,8 @@ func (s *folderSync) withoutGroups(
 // postponeGroups records the items that must be written together as refused, unless the quota has room for all items in
 // any order. It returns the others.
 func (s *folderSync) postponeGroups(
-	ctx context.Context, l *loader.Loader, items []importer.Item,
-) (rest []importer.Item, err error) {
+	ctx context.Context, l *store.Loader, items []files.Item,
+) (rest []files.Item, err error) {
 	if s.refusedBytes > maxHeldBytes { // no more documents can be kept in memory for retryRefused
 		return items, nil
 	}
@@ -94,8 +94,8 @@ func (s *folderSync) postponeGroups(
 	if len(pairs) == 0 {
 		return items, nil
 	}
-	docs := make([]*importer.Document, len(items)) // nil for an item beyond a limit, which the run reports
-	var writable []*importer.Document
+	docs := make([]*files.Document, len(items)) // nil for an item beyond a limit, which the run reports
+	var writable []*files.Document
 	for i, item := range items {
 		item.Doc.Owner = cmp.Or(item.Doc.Owner, s.options.Owner)
 		if doc, err := item.Divide(); err == nil {
@@ -129,14 +129,14 @@ func (s *folderSync) postponeGroups(
 
 // findPairs returns the indexes of the items that must be written together. replaced has the stored document of each
 // item, with its text.
-func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]int) {
+func findPairs(items []files.Item, replaced []*storedDocument) (pairs [][2]int) {
 	// newTexts has the hash of each item's text, or "" if its document has that text already. gaining and losing find,
 	// by such a hash, the item whose document gets the text, and the one whose document loses it.
 	newTexts := make([]string, len(items))
 	gaining := map[string]int{}
 	losing := map[string]int{}
 	for i := range items {
-		hash := loader.TextHash(loader.TextsOf(&items[i].Doc))
+		hash := store.TextHash(store.TextsOf(&items[i].Doc))
 		if replaced[i] != nil && replaced[i].text.hash == hash {
 			continue
 		}
@@ -165,7 +165,7 @@ func findPairs(items []importer.Item, replaced []*storedDocument) (pairs [][2]in
 	// The changed parts of one text belong together, also if its first part is unchanged and not among the items.
 	firstPart := map[string]int{}
 	for i := range items {
-		path := loader.TextPath(items[i].Doc.Metadata)
+		path := store.TextPath(items[i].Doc.Metadata)
 		if first, ok := firstPart[path]; ok && items[first].File == items[i].File {
 			pairs = append(pairs, [2]int{first, i})
 		} else if path != "" {

@@ -19,7 +19,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -65,7 +65,7 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	flags.BoolVar(&o.NoIgnore, "no-ignore", false, "")
 	flags.StringVar(&o.Prefix, "prefix", "", "")
 	flags.StringVar(&o.Decimals, "decimals", "", "")
-	flags.IntVar(&o.Target, "target", importer.DefaultTarget, "")
+	flags.IntVar(&o.Target, "target", files.DefaultTarget, "")
 	owner := flags.String("owner", "", "")
 	token := flags.String("token", "", "")
 	if err := flags.Parse(args); err != nil {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -24,8 +24,8 @@ type Job struct {
 	Name       string // of the file or folder; "-" for standard input, "" with Godoc
 	Godoc      string // the directory of Go packages
 	Internal   bool   // with Godoc: include internal packages
-	Options    importer.Options
-	// Source names the source in place of the folder's path. Replace is as in loader.Source.
+	Options    files.Options
+	// Source names the source in place of the folder's path. Replace is as in store.Source.
 	Source  string
 	Replace bool
 	// Metadata has fields that replace those of the same names in each document.
@@ -92,13 +92,13 @@ func (j *Job) Configure(ctx context.Context) error {
 }
 
 // Open opens the source that the arguments name.
-func (j *Job) Open(o importer.Options) (importer.Source, error) {
+func (j *Job) Open(o files.Options) (files.Source, error) {
 	source, err := j.open(o)
 	if err != nil || len(j.Metadata) == 0 {
 		return source, err
 	}
-	items, overlay := source.Items, loader.NewOverlay(j.Metadata)
-	source.Items = func(yield func(importer.Item) bool) {
+	items, overlay := source.Items, store.NewOverlay(j.Metadata)
+	source.Items = func(yield func(files.Item) bool) {
 		for item := range items {
 			overlay.Apply(&item.Doc)
 			item.Hash = j.withMetadata(item.Hash)
@@ -116,17 +116,17 @@ func (j *Job) withMetadata(hash string) string {
 		return hash
 	}
 	encoded, _ := json.Marshal(j.Metadata) // it has been decoded from JSON
-	return hash + loader.ShortHash(string(encoded), 6)
+	return hash + store.ShortHash(string(encoded), 6)
 }
 
-func (j *Job) open(o importer.Options) (importer.Source, error) {
+func (j *Job) open(o files.Options) (files.Source, error) {
 	switch j.Name {
 	case "":
-		return importer.Godoc(j.Godoc, o, j.Internal)
+		return files.Godoc(j.Godoc, o, j.Internal)
 	case "-":
-		return importer.Stream(j.Stdin(), o)
+		return files.Stream(j.Stdin(), o)
 	}
-	return importer.Open(j.Name, o)
+	return files.Open(j.Name, o)
 }
 
 // canReadTwice reports whether the source is a file or a folder, and not a pipe.
@@ -174,7 +174,7 @@ func (j *Job) Sync(ctx context.Context) (*Report, error) {
 }
 
 // sync is Sync for a folder that has these files. untouched is for folderSync.untouched, and may be nil.
-func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[string]bool) (*Report, error) {
+func (j *Job) sync(ctx context.Context, files []files.File, untouched map[string]bool) (*Report, error) {
 	begin := time.Now()
 	o, err := j.collectionOptions(ctx)
 	if err != nil {
@@ -228,14 +228,14 @@ func (j *Job) sync(ctx context.Context, files []importer.File, untouched map[str
 	return report, err
 }
 
-func (j *Job) collection(o importer.Options) collection {
+func (j *Job) collection(o files.Options) collection {
 	return collection{cl: j.Client, name: j.Collection, idsPerOwner: o.IDsPerOwner}
 }
 
-func (j *Job) newRun(source importer.Source, o importer.Options) *importRun {
+func (j *Job) newRun(source files.Source, o files.Options) *importRun {
 	r := &importRun{collection: j.collection(o), stderr: j.Stderr, source: source, options: o, dryRun: j.DryRun}
 	r.models = j.newModelCheck()
-	r.loader = loader.New(r, o)
+	r.loader = store.New(r, o)
 	return r
 }
 
@@ -255,7 +255,7 @@ const usualWindow = 256
 // collectionOptions returns j.Options, completed with the options that depend on the cluster. For example, the window
 // is the token limit of the collection's model, or of the default model if the collection doesn't exist yet. An
 // export's saved_at times are included only if the cluster's release can store them.
-func (j *Job) collectionOptions(ctx context.Context) (importer.Options, error) {
+func (j *Job) collectionOptions(ctx context.Context) (files.Options, error) {
 	o := j.Options
 	settings, ownersToken, err := j.collection(o).settings(ctx, j.DryRun)
 	j.ownersToken = ownersToken

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // A slow source is no reason for a message; a cluster that doesn't answer is.
 func TestImportProgress(t *testing.T) {
-	r := &importRun{source: importer.Source{Share: func(items int) float64 { return float64(items) / 200 }}}
+	r := &importRun{source: files.Source{Share: func(items int) float64 { return float64(items) / 200 }}}
 	r.report = Report{Documents: 49, Snippets: 200, Bytes: 2048, Failed: 1}
 	want := "49 documents, 200 snippets, 2.0KiB, 20 snippets/s, 25 %, 30s left, 1 failed"
 	if got := r.line(10*time.Second, time.Time{}); got != want {
@@ -33,7 +33,7 @@ func TestImportProgress(t *testing.T) {
 
 // A small file is read to its end before the first result arrives.
 func TestTheProgressCountsOnlyDocumentsWithAResult(t *testing.T) {
-	r := &importRun{source: importer.Source{Share: func(int) float64 { return 1 }}, sent: make([]sentDocument, 3)}
+	r := &importRun{source: files.Source{Share: func(int) float64 { return 1 }}, sent: make([]sentDocument, 3)}
 	r.wait(time.Now().Add(-time.Minute))
 	want := "0 documents, 0 snippets, 0B, 0 snippets/s, refused by the cluster for 1m0s"
 	if got := r.line(time.Second, time.Now()); got != want {
@@ -113,13 +113,13 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 func TestADocumentBeyondALimitIsRefusedWithItsSize(t *testing.T) {
 	const size = 4 << 20
 	var refused int64
-	r := new(Job).newRun(importer.Source{}, importer.Options{})
+	r := new(Job).newRun(files.Source{}, files.Options{})
 	r.onRefusal = func(doc sentDocument, _ Failure) bool {
 		refused = doc.Bytes
 		return true
 	}
 	r.report.failedFiles = map[string]bool{}
-	r.prepare(importer.Item{Doc: wire.DocumentInput{ID: "a", Content: wire.Content{strings.Repeat("x", size)}}}, 0)
+	r.prepare(files.Item{Doc: wire.DocumentInput{ID: "a", Content: wire.Content{strings.Repeat("x", size)}}}, 0)
 	if refused < size {
 		t.Errorf("the refused document has %d bytes, want at least %d", refused, size)
 	}

@@ -8,15 +8,15 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // sendLarge writes the documents in r.sent: one that is too large for a line of a bulk import, and its continuations,
 // which hold the rest of a long text. If sendLarge returns an error, the import ends.
 func (r *importRun) sendLarge(ctx context.Context) error {
-	parts := make([]*importer.Document, len(r.sent))
+	parts := make([]*files.Document, len(r.sent))
 	for i := range r.sent {
 		parts[i] = &r.sent[i].Document
 	}
@@ -40,9 +40,9 @@ func (r *importRun) sendLarge(ctx context.Context) error {
 // deleteContinuations deletes the continuation documents that are left over from longer, earlier versions of the texts
 // that were written. They are part of a replaced version, so they are deleted even without --sync. A sync decides about
 // those of its source itself.
-func (r *importRun) deleteContinuations(ctx context.Context, source *loader.Source) error {
+func (r *importRun) deleteContinuations(ctx context.Context, source *store.Source) error {
 	mayDelete := func(_ string, doc *wire.Document) bool {
-		folder := loader.OriginOf(doc).Folder
+		folder := store.OriginOf(doc).Folder
 		isEarlierVersion := folder == "" || source.Is(folder) && !source.Sync || !source.Is(folder) && source.Replace
 		return !isOffLimits(&r.options, doc) && isEarlierVersion
 	}
@@ -61,16 +61,16 @@ func (r *importRun) deleteContinuations(ctx context.Context, source *loader.Sour
 	return nil
 }
 
-// Put implements loader.Collection.
-func (r *importRun) Put(ctx context.Context, doc *importer.Document) (created uint64, _ *wire.Problem, _ error) {
+// Put implements store.Collection.
+func (r *importRun) Put(ctx context.Context, doc *files.Document) (created uint64, _ *wire.Problem, _ error) {
 	created, err := r.put(ctx, doc)
 	refusal, err := asRefusal(ctx, err)
 	return created, refusal, err
 }
 
-// Batch implements loader.Collection.
+// Batch implements store.Collection.
 func (r *importRun) Batch(
-	ctx context.Context, puts []*importer.Document, deletes []loader.Stored,
+	ctx context.Context, puts []*files.Document, deletes []store.Stored,
 ) (*wire.Problem, error) {
 	var operations []wire.Operation
 	for _, doc := range deletes {

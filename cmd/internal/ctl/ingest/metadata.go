@@ -4,14 +4,14 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 )
 
 // A sync replaces the fields that came from the file, and keeps those that others have added.
 
 // isNumbered reports whether an item's id is its number in its file, which changes when a row is inserted above it.
-func (s *folderSync) isNumbered(item *importer.Item) bool {
+func (s *folderSync) isNumbered(item *files.Item) bool {
 	_, numbered := s.options.FileInID(item.Doc.ID, item.File)
 	return numbered
 }
@@ -20,13 +20,13 @@ func (s *folderSync) isNumbered(item *importer.Item) bool {
 const droppedNote = "added metadata is dropped, because its text is gone, or was edited and has another name or number"
 
 // keepAdded gives an item the added fields of its former version. stored is the document that it replaces, or nil.
-func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDocument) {
+func (s *folderSync) keepAdded(item *files.Item, v *version, stored *storedDocument) {
 	var former *storedDocument
 	if v != nil {
 		former = v.former
 	}
 	if former != nil {
-		loader.KeepFields(&item.Doc, former.added)
+		store.KeepFields(&item.Doc, former.added)
 	}
 	if stored == nil || stored.added == nil || stored == former {
 		return
@@ -34,21 +34,21 @@ func (s *folderSync) keepAdded(item *importer.Item, v *version, stored *storedDo
 	// The replaced document has added fields, and had another text.
 	switch {
 	case v == nil: // matchVersions hasn't seen the item, so nothing says that the text has moved
-		loader.KeepFields(&item.Doc, stored.added)
+		store.KeepFields(&item.Doc, stored.added)
 	case v.numbered && stored.followed: // the row has another number, and its fields go with it
 	case v.numbered: // the number may be another row's now
 		s.notes[droppedNote]++
 	case stored.followed:
 		s.notes["added metadata has moved with its text to the document of another file"]++
 	default: // the file was edited, or replaced by another
-		loader.KeepFields(&item.Doc, stored.added)
+		store.KeepFields(&item.Doc, stored.added)
 	}
 }
 
 // hasUnparsedCell reports whether a metadata field is a string that looks like a vector, an array or a JSON object.
 // Earlier releases stored such cells of a table as strings, without parsing them.
 func hasUnparsedCell(metadata json.RawMessage) bool {
-	for _, value := range loader.FieldsOf(metadata) {
+	for _, value := range store.FieldsOf(metadata) {
 		if strings.HasPrefix(string(value), `"[`) || strings.HasPrefix(string(value), `"{`) {
 			return true
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -81,7 +81,7 @@ func (w *missingWriter) send(ctx context.Context, from int) error {
 	var size int64
 	keys := map[string]bool{}
 	for item := range w.source.Items {
-		if errors.Is(item.Err, importer.ErrInput) {
+		if errors.Is(item.Err, files.ErrInput) {
 			w.broken = item.Err
 			break
 		}
@@ -169,7 +169,7 @@ func (w *missingWriter) settle(ctx context.Context, doc sentDocument, outcome er
 
 // compare counts each document that exists as unchanged or different, and returns the missing documents.
 func (w *missingWriter) compare(ctx context.Context, group []sentDocument) (missing []sentDocument, err error) {
-	byKey := map[string]*importer.Document{}
+	byKey := map[string]*files.Document{}
 	var keys []string
 	for i := range group {
 		keys = append(keys, w.keyOf(&group[i].First))
@@ -229,7 +229,7 @@ func (w *missingWriter) list(to *[]Listed, label string, doc sentDocument, parts
 }
 
 // create writes a document unless it exists.
-func (w *missingWriter) create(ctx context.Context, doc *importer.Document) error {
+func (w *missingWriter) create(ctx context.Context, doc *files.Document) error {
 	w.dropOldVectors(doc)
 	_, err := w.put(ctx, doc, client.IfAbsent())
 	return err
@@ -259,7 +259,7 @@ func differences(in wire.DocumentInput, stored *wire.Document) (parts []string) 
 }
 
 func withoutOrigin(metadata json.RawMessage) json.RawMessage {
-	fields := loader.FieldsOf(metadata)
+	fields := store.FieldsOf(metadata)
 	if len(fields) == 0 {
 		return nil
 	}
@@ -291,7 +291,7 @@ func sameVector(in wire.SnippetInput, stored wire.Snippet) bool {
 		return true
 	}
 	const rounding = 1e-5 // an import normalizes a vector again, which may change its last digits
-	return slices.EqualFunc(importer.VectorOf(in), importer.DecodeVector(stored.VectorBase64), func(x, y float32) bool {
+	return slices.EqualFunc(files.VectorOf(in), files.DecodeVector(stored.VectorBase64), func(x, y float32) bool {
 		return math.Abs(float64(x-y)) <= rounding*math.Abs(float64(x))
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -91,7 +91,7 @@ func (m *modelCheck) isSample(doc *wire.DocumentInput, s wire.SnippetInput) bool
 	}
 	_, isChecked := m.isOutdated[s.Model]
 	// The node refuses a document with a damaged vector or an empty text, so these prove nothing either.
-	return !isChecked && !isEdited(doc.Title, s) && s.Content != "" && len(importer.VectorOf(s)) > 0
+	return !isChecked && !isEdited(doc.Title, s) && s.Content != "" && len(files.VectorOf(s)) > 0
 }
 
 func (m *modelCheck) hasSample(doc *wire.DocumentInput) bool {
@@ -148,7 +148,7 @@ func (r *importRun) isOutdated(ctx context.Context, doc *wire.DocumentInput, s w
 	if err != nil || made == nil {
 		return false, err
 	}
-	return r.compareSample(s.Model, importer.VectorOf(s), made), nil
+	return r.compareSample(s.Model, files.VectorOf(s), made), nil
 }
 
 // compareSample reports whether a model's exported vectors are outdated, and tells the user of any difference.
@@ -159,7 +159,7 @@ func (r *importRun) compareSample(model string, exported, made []float32) (isOut
 		fmt.Fprintf(r.stderr, leftOut, subject, fmt.Sprintf("it has %d dimensions, not %d", len(made), len(exported)))
 		return true
 	}
-	cosine := importer.Dot(exported, made) / math.Sqrt(importer.Dot(exported, exported)*importer.Dot(made, made))
+	cosine := files.Dot(exported, made) / math.Sqrt(files.Dot(exported, exported)*files.Dot(made, made))
 	similarity := fmt.Sprintf("the two have the cosine %.4f", cosine)
 	switch {
 	case cosine < sameModelCosine:
@@ -234,7 +234,7 @@ func (r *importRun) awaitVector(ctx context.Context, key string) ([]float32, err
 		var vector []float32
 		err := reader.Read(ctx, []string{key}, true, func(_ string, stored *wire.Document) {
 			for _, s := range stored.Snippets {
-				vector = importer.DecodeVector(s.VectorBase64)
+				vector = files.DecodeVector(s.VectorBase64)
 			}
 		})
 		if err != nil || len(vector) > 0 {
@@ -258,7 +258,7 @@ func (r *importRun) awaitVector(ctx context.Context, key string) ([]float32, err
 }
 
 // dropOldVectors removes the vectors of outdated models from a document. A client's own vectors always stay.
-func (r *importRun) dropOldVectors(doc *importer.Document) {
+func (r *importRun) dropOldVectors(doc *files.Document) {
 	dropped := 0
 	for _, part := range append([][]wire.SnippetInput{doc.First.Snippets}, doc.Rest...) {
 		for i, s := range part {

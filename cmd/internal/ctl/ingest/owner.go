@@ -7,22 +7,22 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// This file has the checks for --owner. Package importer sets the owner: see importer.Options.Owner.
+// This file has the checks for --owner. Package files sets the owner: see files.Options.Owner.
 
 // isOffLimits reports whether --owner forbids the import to replace or delete a stored document.
-func isOffLimits(o *importer.Options, doc *wire.Document) bool {
+func isOffLimits(o *files.Options, doc *wire.Document) bool {
 	return o.IsForOneOwner() && !remote.SameOwner(doc.Owner, o.Owner)
 }
 
 // checkOwners scans the source before the import, which by itself would notice a fault only after it has stored the
-// documents before it. It returns the files of a folder that name another owner, for importer.Options.Refused. It fails
+// documents before it. It returns the files of a folder that name another owner, for files.Options.Refused. It fails
 // if the source is such a file, or if --force-owner would give two documents the same id.
 func (j *Job) checkOwners(
-	ctx context.Context, o importer.Options, untouched map[string]bool,
+	ctx context.Context, o files.Options, untouched map[string]bool,
 ) (map[string]error, error) {
 	if !o.IsForOneOwner() || !j.canReadTwice() {
 		return nil, nil
@@ -34,24 +34,24 @@ func (j *Job) checkOwners(
 	}
 	refused := map[string]error{}
 	for item := range source.Items {
-		namesOther := errors.Is(item.Err, importer.ErrOtherOwner)
+		namesOther := errors.Is(item.Err, files.ErrOtherOwner)
 		switch {
 		case ctx.Err() != nil:
 			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		case namesOther && j.isFolder():
 			refused[item.File] = item.Err
-		case namesOther, errors.Is(item.Err, importer.ErrIDCollision):
+		case namesOther, errors.Is(item.Err, files.ErrIDCollision):
 			return nil, fmt.Errorf("nothing is imported: %s: %w", cmp.Or(item.File, j.Name), item.Err)
 		}
 	}
 	return refused, nil
 }
 
-// needsNoScan is an importer.Previous that skips the files in the map, and each file that becomes a single document.
+// needsNoScan is an files.Previous that skips the files in the map, and each file that becomes a single document.
 type needsNoScan map[string]bool
 
 func (needsNoScan) FileOf(string) string { return "" }
 
 func (n needsNoScan) Unchanged(file string, _ func() string) ([]string, bool) {
-	return nil, n[file] || importer.IsOneDocument(file)
+	return nil, n[file] || files.IsOneDocument(file)
 }

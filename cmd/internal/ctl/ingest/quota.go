@@ -5,13 +5,13 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // At a quota, a renamed file's new document fits only once the old one is deleted. This file decides which refused
-// documents take the place of which stale ones, and package loader swaps them.
+// documents take the place of which stale ones, and package store swaps them.
 
 // maxFutileRetries is how many files that replace nothing are refused again before the others aren't tried.
 const maxFutileRetries = 8
@@ -75,16 +75,16 @@ func (s *folderSync) retryRefused(ctx context.Context, r *importRun, waiting []*
 	return nil
 }
 
-// replace writes the refused documents of files, and deletes those that wait for nothing else. It reports whether the
+// replace writes the refused documents of some files, and deletes those that wait for nothing else. It reports whether the
 // quota had room for that.
 func (s *folderSync) replace(
-	ctx context.Context, r *importRun, files []string, waiting map[string][]*storedDocument,
+	ctx context.Context, r *importRun, paths []string, waiting map[string][]*storedDocument,
 ) (bool, error) {
-	var puts []*importer.Document
-	var stale []loader.Stored
-	refusals := map[*importer.Document]*refusal{}
+	var puts []*files.Document
+	var stale []store.Stored
+	refusals := map[*files.Document]*refusal{}
 	served := map[*storedDocument]int{} // how many of the files that a document waits for are among these
-	for _, file := range files {
+	for _, file := range paths {
 		for _, refused := range s.refused[file] {
 			if refused.retry {
 				puts = append(puts, &refused.Document)
@@ -94,7 +94,7 @@ func (s *folderSync) replace(
 		for _, doc := range waiting[file] {
 			served[doc]++
 			if served[doc] == len(doc.waitsFor) {
-				stale = append(stale, loader.Stored{Key: doc.key, Successor: doc.successor})
+				stale = append(stale, store.Stored{Key: doc.key, Successor: doc.successor})
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func (s *folderSync) replace(
 	if err != nil || result.Refusal != nil {
 		return false, err
 	}
-	for _, file := range files {
+	for _, file := range paths {
 		for _, doc := range waiting[file] {
 			delete(doc.waitsFor, file)
 		}

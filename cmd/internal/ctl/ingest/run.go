@@ -15,8 +15,8 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -88,7 +88,7 @@ func (r *Report) Err() error {
 
 // sentDocument is a document with the file that it is from.
 type sentDocument struct {
-	importer.Document
+	files.Document
 	file string
 }
 
@@ -96,21 +96,21 @@ type sentDocument struct {
 type importRun struct {
 	collection
 	stderr  io.Writer
-	source  importer.Source
-	options importer.Options // of the source
-	dryRun  bool             // count the documents instead of sending them
+	source  files.Source
+	options files.Options // of the source
+	dryRun  bool          // count the documents instead of sending them
 	begin   time.Time
 	// missing is set with --only-missing. Its send method then replaces importRun.send.
 	missing *missingWriter
 	// onRefusal, if set, is told of each document that was read but not stored. With true, it takes over the report.
 	onRefusal func(sentDocument, Failure) bool
 	// loader has the rules that snipctl shares with a node's uploads.
-	loader *loader.Loader
+	loader *store.Loader
 	models modelCheck
 
 	next int // the number of the next document to read
 	// ahead is the item before which a bulk import has ended, or nil. It follows a large document, or has a sample.
-	ahead  *importer.Item
+	ahead  *files.Item
 	broken error // why the source ended early
 
 	mu      sync.Mutex // guards what follows, which the progress shows meanwhile
@@ -184,11 +184,11 @@ func (r *importRun) send(ctx context.Context, from int) error {
 }
 
 // documents yields what the client sends, up to the next large document. That and its continuations stay in r.sent.
-func (r *importRun) documents(next func() (importer.Item, bool), from int, yield func(wire.DocumentInput) bool) {
+func (r *importRun) documents(next func() (files.Item, bool), from int, yield func(wire.DocumentInput) bool) {
 	// While this function reads the source, a delay isn't the cluster's. In yield and after the return, it is.
 	defer func() { r.wait(time.Now()) }()
 	r.wait(time.Time{})
-	var large *importer.Document
+	var large *files.Document
 	var heldBytes int64
 	for {
 		item, ok := r.nextItem(next)
@@ -202,7 +202,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 				return
 			}
 		}
-		if errors.Is(item.Err, importer.ErrInput) {
+		if errors.Is(item.Err, files.ErrInput) {
 			r.broken = item.Err
 			r.next = item.Number
 			return
@@ -232,7 +232,7 @@ func (r *importRun) documents(next func() (importer.Item, bool), from int, yield
 }
 
 // nextItem returns r.ahead if there is one, and otherwise the next item of the source.
-func (r *importRun) nextItem(next func() (importer.Item, bool)) (importer.Item, bool) {
+func (r *importRun) nextItem(next func() (files.Item, bool)) (files.Item, bool) {
 	if r.ahead == nil {
 		return next()
 	}
@@ -242,15 +242,15 @@ func (r *importRun) nextItem(next func() (importer.Item, bool)) (importer.Item, 
 }
 
 // prepare returns the document of an item, if it is to be sent. Otherwise it counts the item in the report.
-func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, send bool) {
+func (r *importRun) prepare(item files.Item, from int) (_ files.Document, send bool) {
 	r.loader.NoteText(&item)
-	if item.Number < from || errors.Is(item.Err, importer.ErrSkip) {
+	if item.Number < from || errors.Is(item.Err, files.ErrSkip) {
 		r.count(func(report *Report) { report.Skipped++ })
-		return importer.Document{}, false
+		return files.Document{}, false
 	}
-	if errors.Is(item.Err, importer.ErrUnchanged) {
+	if errors.Is(item.Err, files.ErrUnchanged) {
 		r.count(func(report *Report) { report.Unchanged++ })
-		return importer.Document{}, false
+		return files.Document{}, false
 	}
 	item.Doc.Owner = cmp.Or(item.Doc.Owner, r.options.Owner)
 	doc, err := item.Divide()
@@ -261,7 +261,7 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 		// The item exceeds a limit. Pass on its text anyway: a sync uses the text to find the documents that the item
 		// would have replaced, and keeps them.
 		failure := Failure{Number: item.Number, ID: item.Doc.ID, Detail: err.Error()}
-		undivided := importer.Document{First: item.Doc, Bytes: int64(item.Size())}
+		undivided := files.Document{First: item.Doc, Bytes: int64(item.Size())}
 		r.refuse(sentDocument{undivided, item.File}, failure)
 	case r.dryRun:
 		fmt.Fprintln(r.stderr, "would import "+describeKey(r.keyOf(&doc.First)))
@@ -272,7 +272,7 @@ func (r *importRun) prepare(item importer.Item, from int) (_ importer.Document, 
 		}
 		return doc, true
 	}
-	return importer.Document{}, false
+	return files.Document{}, false
 }
 
 // answer handles the result of the oldest pending document.
@@ -308,7 +308,7 @@ func (r *importRun) note(text string) {
 	r.count(func(report *Report) { report.Notes[text]++ })
 }
 
-func (r *importRun) countImported(doc importer.Document) {
+func (r *importRun) countImported(doc files.Document) {
 	r.count(func(report *Report) {
 		report.Documents++
 		report.Snippets += doc.Snippets

@@ -12,7 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -182,7 +182,7 @@ func (j *Job) firstWithVector() wire.SnippetInput {
 }
 
 // dimensionOf returns the length of a snippet's vector, or 0 if it has none.
-func dimensionOf(s wire.SnippetInput) int { return len(importer.VectorOf(s)) }
+func dimensionOf(s wire.SnippetInput) int { return len(files.VectorOf(s)) }
 
 // createLike creates the collection with an export's settings. The cluster may refuse them because it lacks the
 // embedder or a reranker. createLike then retries, leaving out as few settings as it can, and prints a warning.

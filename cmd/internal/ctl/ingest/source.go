@@ -16,13 +16,13 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// This file applies the rules of loader.Source to the items of a named file or folder.
+// This file applies the rules of store.Source to the items of a named file or folder.
 
 const (
 	// The items of a file are held until all of them are checked. A file with more is read once more in advance.
@@ -34,13 +34,13 @@ const (
 type placer struct {
 	collection
 	job     *Job
-	source  *loader.Source
-	options importer.Options
+	source  *store.Source
+	options files.Options
 	folder  string // the absolute path of the folder, or of the one that the file is in
 	// isEmpty is set if the collection had no documents when the import began, so that nothing needs a lookup.
 	isEmpty bool
 	// isSettled reports whether an item needs no lookup. It may be nil.
-	isSettled func(*importer.Item) bool
+	isSettled func(*files.Item) bool
 
 	conflicts map[string]error // by file; nil once it is reported
 	scanned   string           // the last file that was read in advance
@@ -48,7 +48,7 @@ type placer struct {
 	takenRows map[string]string
 }
 
-func (j *Job) newPlacer(ctx context.Context, o importer.Options, sync bool) (*placer, error) {
+func (j *Job) newPlacer(ctx context.Context, o files.Options, sync bool) (*placer, error) {
 	named, err := filepath.Abs(j.Name)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (j *Job) newPlacer(ctx context.Context, o importer.Options, sync bool) (*pl
 		}
 		return aliases[name]
 	}
-	p.source = &loader.Source{
+	p.source = &store.Source{
 		Name: cmp.Or(j.Source, validPath(p.folder)), IsAlias: isAlias, Options: o, OwnersToken: j.ownersToken,
 		Tracked: sync || j.isFolder(), InFolder: j.isFolder(), Sync: sync, Replace: j.Replace,
 	}
@@ -87,9 +87,9 @@ func validPath(name string) string { return strings.ToValidUTF8(name, "?") }
 // filter returns the filter for the documents that record the source's name or path.
 func (p *placer) filter() map[string]any {
 	names := []string{p.source.Name, validPath(p.folder)}
-	filter := map[string]any{loader.OriginField + ".folder": map[string]any{"$in": names}}
+	filter := map[string]any{store.OriginField + ".folder": map[string]any{"$in": names}}
 	if !p.source.InFolder {
-		filter[loader.OriginField+".file"] = p.singleFile()
+		filter[store.OriginField+".file"] = p.singleFile()
 	}
 	return filter
 }
@@ -98,7 +98,7 @@ func (p *placer) filter() map[string]any {
 func (p *placer) singleFile() string { return filepath.Base(p.job.Name) }
 
 // listMatching calls use for each document that a filter of metadata matches.
-func (p *placer) listMatching(ctx context.Context, filter any, use func(*wire.Document, loader.Origin)) error {
+func (p *placer) listMatching(ctx context.Context, filter any, use func(*wire.Document, store.Origin)) error {
 	if p.isEmpty {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (p *placer) listMatching(ctx context.Context, filter any, use func(*wire.Do
 	if p.options.IsForOneOwner() { // thousands of owners may have imported the same path
 		query.Owner = p.options.Owner
 	}
-	err := p.list(ctx, query, func(doc *wire.Document) { use(doc, loader.OriginOf(doc)) })
+	err := p.list(ctx, query, func(doc *wire.Document) { use(doc, store.OriginOf(doc)) })
 	if err != nil {
 		return fmt.Errorf("nothing is imported: list the documents of earlier imports: %w", err)
 	}
@@ -116,7 +116,7 @@ func (p *placer) listMatching(ctx context.Context, filter any, use func(*wire.Do
 }
 
 // origin returns the origin of an item.
-func (p *placer) origin(item *importer.Item) loader.Origin {
+func (p *placer) origin(item *files.Item) store.Origin {
 	o := p.source.Origin(item)
 	if !o.IsTracked() {
 		return o
@@ -133,9 +133,9 @@ func (p *placer) origin(item *importer.Item) loader.Origin {
 // placed calls finish for each item, with the stored document that has its id, and yields it. In place of the items of
 // a file that must not be stored, it yields one failure.
 func (p *placer) placed(
-	ctx context.Context, items iter.Seq[importer.Item], finish func(*importer.Item, *loader.Holder) error,
-) iter.Seq[importer.Item] {
-	return func(yield func(importer.Item) bool) {
+	ctx context.Context, items iter.Seq[files.Item], finish func(*files.Item, *store.Holder) error,
+) iter.Seq[files.Item] {
+	return func(yield func(files.Item) bool) {
 		for batch, isCut := range inBatches(items) {
 			holders, err := p.place(ctx, batch)
 			if last := &batch[len(batch)-1]; err == nil && isCut && !last.Exported {
@@ -143,19 +143,19 @@ func (p *placer) placed(
 			}
 			for i, item := range batch {
 				conflict, isRefused := p.conflicts[item.File]
-				if isRefused && !errors.Is(item.Err, importer.ErrInput) {
+				if isRefused && !errors.Is(item.Err, files.ErrInput) {
 					if conflict == nil {
 						continue
 					}
 					p.conflicts[item.File] = nil
-					item = importer.Item{Number: max(item.Number, p.job.ContinueFrom), File: item.File, Err: conflict}
+					item = files.Item{Number: max(item.Number, p.job.ContinueFrom), File: item.File, Err: conflict}
 					item.Doc.ID = item.File
 				}
 				if err == nil {
 					err = finish(&item, holders[i])
 				}
 				if err != nil {
-					item = importer.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", importer.ErrInput, err)}
+					item = files.Item{Number: item.Number, Err: fmt.Errorf("%w: %w", files.ErrInput, err)}
 				}
 				if !yield(item) || err != nil {
 					return
@@ -167,9 +167,9 @@ func (p *placer) placed(
 
 // inBatches collects items, so that one request looks up many ids. A batch ends with a file, unless that is too large.
 // Then it comes with true.
-func inBatches(items iter.Seq[importer.Item]) iter.Seq2[[]importer.Item, bool] {
-	return func(yield func([]importer.Item, bool) bool) {
-		var batch []importer.Item
+func inBatches(items iter.Seq[files.Item]) iter.Seq2[[]files.Item, bool] {
+	return func(yield func([]files.Item, bool) bool) {
+		var batch []files.Item
 		size := 0
 		for item := range items {
 			isFull := len(batch) >= lookupDocuments || size > maxCheckedBytes/2
@@ -191,9 +191,9 @@ func inBatches(items iter.Seq[importer.Item]) iter.Seq2[[]importer.Item, bool] {
 }
 
 // place returns the holder of each item of a batch, and records the conflicts.
-func (p *placer) place(ctx context.Context, batch []importer.Item) ([]*loader.Holder, error) {
-	holders := make([]*loader.Holder, len(batch))
-	var items []*importer.Item
+func (p *placer) place(ctx context.Context, batch []files.Item) ([]*store.Holder, error) {
+	holders := make([]*store.Holder, len(batch))
+	var items []*files.Item
 	var places []int
 	for i := range batch {
 		item := &batch[i]
@@ -242,7 +242,7 @@ func (p *placer) scan(ctx context.Context, file string) error {
 }
 
 // isTakenOver reports whether a row that isn't the source's counts as an earlier version of a file of the same name.
-func (p *placer) isTakenOver(from *loader.Origin) bool {
+func (p *placer) isTakenOver(from *store.Origin) bool {
 	return from.Folder == "" || p.source.Replace && !p.source.Is(from.Folder)
 }
 
@@ -255,13 +255,13 @@ func (p *placer) deleteTakenRows(ctx context.Context, r *importRun) error {
 		for first := 1; found; first += lookupDocuments {
 			var keys []string
 			for number := first; number < first+lookupDocuments; number++ {
-				keys = append(keys, p.options.Key(importer.FitID(prefix+strconv.Itoa(number)), nil))
+				keys = append(keys, p.options.Key(files.FitID(prefix+strconv.Itoa(number)), nil))
 			}
 			found = false
 			err := p.Read(ctx, keys, false, func(key string, doc *wire.Document) {
 				found = true
 				isCallers := p.source.OwnersToken || remote.SameOwner(doc.Owner, p.options.Owner)
-				if isCallers && p.isTakenOver(new(loader.OriginOf(doc))) {
+				if isCallers && p.isTakenOver(new(store.OriginOf(doc))) {
 					stale = append(stale, key)
 				}
 			})
@@ -283,7 +283,7 @@ func (r *importRun) deleteFormer(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// earlierImport is an importer.Previous for an import without --sync. It has the source's documents by their keys.
+// earlierImport is an files.Previous for an import without --sync. It has the source's documents by their keys.
 type earlierImport struct {
 	files map[string]string
 	// stale has those that are named after their files, and that the import hasn't come across yet.
@@ -296,13 +296,13 @@ func (e *earlierImport) FileOf(key string) string                         { retu
 func (e *earlierImport) Unchanged(string, func() string) ([]string, bool) { return nil, false }
 
 // importNamed is Import for a file or a folder.
-func (j *Job) importNamed(ctx context.Context, o importer.Options) (*Report, error) {
+func (j *Job) importNamed(ctx context.Context, o files.Options) (*Report, error) {
 	p, err := j.newPlacer(ctx, o, false)
 	if err != nil {
 		return nil, err
 	}
 	earlier := &earlierImport{map[string]string{}, map[string]bool{}, map[string]bool{}}
-	err = p.listMatching(ctx, p.filter(), func(doc *wire.Document, from loader.Origin) {
+	err = p.listMatching(ctx, p.filter(), func(doc *wire.Document, from store.Origin) {
 		isNamed := p.source.IsNamedAfter(doc.ID, from.File)
 		if p.source.Has(doc, &from) && (isNamed || p.source.InFolder) {
 			earlier.files[p.key(doc)] = from.File
@@ -319,7 +319,7 @@ func (j *Job) importNamed(ctx context.Context, o importer.Options) (*Report, err
 	if err != nil {
 		return nil, err
 	}
-	source.Items = p.placed(ctx, source.Items, func(item *importer.Item, _ *loader.Holder) error {
+	source.Items = p.placed(ctx, source.Items, func(item *files.Item, _ *store.Holder) error {
 		if item.Exported { // an export is imported unchanged
 			return nil
 		}

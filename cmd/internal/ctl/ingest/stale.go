@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -212,7 +212,7 @@ func (s *folderSync) findReplacements(ctx context.Context, stale []*storedDocume
 		var texts []string
 		for _, r := range refusals {
 			whole := r.Whole()
-			texts = append(texts, loader.TextsOf(&whole)...)
+			texts = append(texts, store.TextsOf(&whole)...)
 		}
 		for _, doc := range slices.Concat(similar.in(texts), byName[path.Base(file)]) {
 			doc.waitsFor[file] = true

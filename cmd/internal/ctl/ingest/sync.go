@@ -12,16 +12,16 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // folderSync is one run of import --sync. It compares the folder with the documents that came from it.
 type folderSync struct {
 	*placer
-	force bool                     // hold nothing back
-	files map[string]importer.File // the folder's, by name
+	force bool                  // hold nothing back
+	files map[string]files.File // the folder's, by name
 	// untouched has the files that are known not to have changed since the last run.
 	untouched map[string]bool
 
@@ -45,7 +45,7 @@ type folderSync struct {
 
 // storedDocument is a document of the collection that came from a folder.
 type storedDocument struct {
-	loader.Origin
+	store.Origin
 	key      string
 	owner    *wire.Owner
 	updated  time.Time
@@ -61,14 +61,14 @@ type storedDocument struct {
 	waitsFor  map[string]bool // the files that replace it, and are not stored
 }
 
-func newFolderSync(p *placer, files []importer.File) *folderSync {
+func newFolderSync(p *placer, listing []files.File) *folderSync {
 	s := &folderSync{
-		placer: p, files: map[string]importer.File{},
+		placer: p, files: map[string]files.File{},
 		read:   map[string]bool{},
 		failed: map[string]bool{}, refused: map[string][]*refusal{}, groups: map[string]string{},
 		notes: map[string]int{},
 	}
-	for _, file := range files {
+	for _, file := range listing {
 		s.files[file.Path] = file
 	}
 	return s
@@ -129,11 +129,11 @@ func (s *folderSync) isEmptied(doc *storedDocument) bool {
 }
 
 // keys returns the key of an item, and the one that it gets if its id is taken.
-func (s *folderSync) keys(item *importer.Item) (key, other string) {
+func (s *folderSync) keys(item *files.Item) (key, other string) {
 	return s.options.Key(item.Doc.ID, item.Doc.Owner), s.options.Key(s.otherID(item.Doc.ID), item.Doc.Owner)
 }
 
-// Unchanged implements importer.Previous.
+// Unchanged implements files.Previous.
 func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, ok bool) {
 	docs := s.byFile[file]
 	if len(docs) == 0 || slices.ContainsFunc(docs, func(doc *storedDocument) bool { return !doc.complete }) {
@@ -151,7 +151,7 @@ func (s *folderSync) Unchanged(file string, hash func() string) (keys []string, 
 	return keys, true
 }
 
-// FileOf implements importer.Previous.
+// FileOf implements files.Previous.
 func (s *folderSync) FileOf(key string) string {
 	if doc := s.own[key]; doc != nil {
 		return doc.File
@@ -159,17 +159,17 @@ func (s *folderSync) FileOf(key string) string {
 	return ""
 }
 
-// changes gives the items that needn't be written the error importer.ErrUnchanged, and marks the others with their
+// changes gives the items that needn't be written the error files.ErrUnchanged, and marks the others with their
 // origin.
-func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
-	s.isSettled = func(item *importer.Item) bool {
+func (s *folderSync) changes(ctx context.Context, items iter.Seq[files.Item]) iter.Seq[files.Item] {
+	s.isSettled = func(item *files.Item) bool {
 		key, other := s.keys(item)
 		if doc := s.own[key]; doc != nil { // a row may move to another file, unless its own can't be read
 			return doc.File == item.File || !s.failed[doc.File]
 		}
 		return s.own[other] != nil
 	}
-	return s.placed(ctx, s.listed(items), func(item *importer.Item, holder *loader.Holder) error {
+	return s.placed(ctx, s.listed(items), func(item *files.Item, holder *store.Holder) error {
 		if item.Err == nil {
 			return s.compare(ctx, item, holder)
 		}
@@ -178,24 +178,24 @@ func (s *folderSync) changes(ctx context.Context, items iter.Seq[importer.Item])
 	})
 }
 
-func (s *folderSync) noteFailure(item *importer.Item) {
-	if item.Err != nil && !errors.Is(item.Err, importer.ErrUnchanged) && !errors.Is(item.Err, importer.ErrSkip) {
+func (s *folderSync) noteFailure(item *files.Item) {
+	if item.Err != nil && !errors.Is(item.Err, files.ErrUnchanged) && !errors.Is(item.Err, files.ErrSkip) {
 		s.failed[item.File] = true
 	}
 }
 
 // listed yields the items of the files in s.files, and records which files are read.
-func (s *folderSync) listed(items iter.Seq[importer.Item]) iter.Seq[importer.Item] {
-	return func(yield func(importer.Item) bool) {
+func (s *folderSync) listed(items iter.Seq[files.Item]) iter.Seq[files.Item] {
+	return func(yield func(files.Item) bool) {
 		for item := range items {
-			if _, listed := s.files[item.File]; !listed && !errors.Is(item.Err, importer.ErrInput) {
+			if _, listed := s.files[item.File]; !listed && !errors.Is(item.Err, files.ErrInput) {
 				// Skip a file that appeared after the listing. It may be on a drive that was just mounted, and whose
 				// documents this run holds back.
 				continue
 			}
 			s.read[item.File] = true
 			s.noteFailure(&item)
-			if errors.Is(item.Err, importer.ErrUnchanged) {
+			if errors.Is(item.Err, files.ErrUnchanged) {
 				for i, doc := range s.byFile[item.File] {
 					doc.wanted = true
 					// An unchanged file produces one item, but the report counts documents.
@@ -217,12 +217,12 @@ func (d *storedDocument) hasLines(lines string, doc wire.DocumentInput) bool {
 	if d.Lines == lines {
 		return true
 	}
-	loader.KeepFields(&doc, d.added)
-	return d.Lines == "" && !loader.HasRoomForLines(&doc)
+	store.KeepFields(&doc, d.added)
+	return d.Lines == "" && !store.HasRoomForLines(&doc)
 }
 
-// compare prepares an item for writing, or gives it the error importer.ErrUnchanged. holder is as in isTaken.
-func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *loader.Holder) error {
+// compare prepares an item for writing, or gives it the error files.ErrUnchanged. holder is as in isTaken.
+func (s *folderSync) compare(ctx context.Context, item *files.Item, holder *store.Holder) error {
 	now := s.origin(item)
 	plainKey, suffixedKey := s.keys(item)
 	key := plainKey
@@ -235,7 +235,7 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *l
 	stored := s.own[key]
 	if stored != nil && stored.isUpToDate(now, item.Doc) {
 		stored.wanted = true
-		item.Err = importer.ErrUnchanged
+		item.Err = files.ErrUnchanged
 		return nil
 	}
 	if s.versions == nil { // this is the first change, so all stored texts are still as they were
@@ -244,7 +244,7 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *l
 		}
 	}
 	// A new document may be a renamed one. So may a whole file that has a document: it can take another file's name.
-	isWholeFile := loader.TextPath(item.Doc.Metadata) == item.File
+	isWholeFile := store.TextPath(item.Doc.Metadata) == item.File
 	if stored == nil || isWholeFile {
 		former, err := s.renames.former(ctx, item)
 		if err != nil {
@@ -258,7 +258,7 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *l
 		stored.wanted = true
 	}
 	s.keepAdded(item, s.versions[plainKey], stored)
-	loader.KeepFields(&item.Doc, added)
+	store.KeepFields(&item.Doc, added)
 	now.AddTo(&item.Doc)
 	return nil
 }
@@ -266,7 +266,7 @@ func (s *folderSync) compare(ctx context.Context, item *importer.Item, holder *l
 // isTaken reports whether an item needs a suffix, because its id is not the folder's to use. holder is the document
 // outside s.own that has the id, or nil. If the item may replace that, added has the fields to keep.
 func (s *folderSync) isTaken(
-	item *importer.Item, holder *loader.Holder,
+	item *files.Item, holder *store.Holder,
 ) (taken bool, added map[string]json.RawMessage) {
 	key, suffixedKey := s.keys(item)
 	// A document whose id has a suffix keeps it, even if the plain id is free again.
@@ -279,7 +279,7 @@ func (s *folderSync) isTaken(
 	case isOffLimits(&s.options, holder.Document):
 		return true, nil
 	case holder.From.File != "" && (holder.IsSameText || s.source.IsFile(&holder.From, item.File)):
-	case holder.From.File != "": // loader.Source has let the item pass because of --replace, or as an export
+	case holder.From.File != "": // store.Source has let the item pass because of --replace, or as an export
 		return !s.source.Replace, nil
 	case !s.isEarlierImport(holder.Document, item):
 		return true, nil
@@ -288,7 +288,7 @@ func (s *folderSync) isTaken(
 }
 
 // isUpToDate reports whether writing doc with the origin now would change nothing.
-func (d *storedDocument) isUpToDate(now loader.Origin, doc wire.DocumentInput) bool {
+func (d *storedDocument) isUpToDate(now store.Origin, doc wire.DocumentInput) bool {
 	if d.wanted {
 		return false // an earlier item of this run has the same id, and may have replaced it
 	}
@@ -297,13 +297,13 @@ func (d *storedDocument) isUpToDate(now loader.Origin, doc wire.DocumentInput) b
 }
 
 // otherID returns the id for a document whose own id is taken.
-func (s *folderSync) otherID(id string) string { return importer.FitID(id + "~" + s.sourceID()) }
+func (s *folderSync) otherID(id string) string { return files.FitID(id + "~" + s.sourceID()) }
 
 func (s *folderSync) sourceID() string { return s.source.FileOrigin("").Source }
 
 // isEarlierImport reports whether a stored document without an origin came from the same file as an item with its id.
 // Up to 307f70b, imports of single files left no origin.
-func (s *folderSync) isEarlierImport(doc *wire.Document, item *importer.Item) bool {
+func (s *folderSync) isEarlierImport(doc *wire.Document, item *files.Item) bool {
 	const enough = 100 // bytes of the first snippet
 	var stored, read struct{ Path string }
 	_ = json.Unmarshal(doc.Metadata, &stored) // without a path, it stays empty

@@ -9,7 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 )
 
 var asOwner = []string{"--sync", "--owner", "user/u1"}
@@ -281,12 +281,12 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		f.Write("a.html", page, "t.csv", "text,town\npays late,Leeds\n")
 		f.Notes("unchanged/%d.md", 4)
 		f.Run("6 0 0 0", "--sync")
-		files, err := importer.List(f.Dir, importer.Options{})
+		listing, err := files.List(f.Dir, files.Options{})
 		if err != nil {
 			f.T.Fatal(err)
 		}
-		options := importer.Options{Target: importer.DefaultTarget}
-		hashes := options.Hashes(files[0])
+		options := files.Options{Target: files.DefaultTarget}
+		hashes := options.Hashes(listing[0])
 		for i, doc := range f.Documents()[:2] {
 			nodetest.Request(f.T, "PUT", f.URL()+"/docs/"+doc.ID,
 				fmt.Sprintf(`{"content":%q,"metadata":%s}`, []string{"106", "pays late"}[i], doc.Metadata))

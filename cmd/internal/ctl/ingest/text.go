@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -38,7 +38,7 @@ func leadHash(texts []string) string {
 		return ""
 	}
 	lead, _, _ := strings.Cut(texts[0], "\n\n")
-	return loader.TextHash([]string{lead})
+	return store.TextHash([]string{lead})
 }
 
 var shingleSeed = maphash.MakeSeed()
@@ -47,7 +47,7 @@ var shingleSeed = maphash.MakeSeed()
 func shingles(texts []string) iter.Seq[[]uint64] {
 	return func(yield func([]uint64) bool) {
 		hashes := make([]uint64, 0, shingleWords)
-		for word := range loader.Words(texts) {
+		for word := range store.Words(texts) {
 			hash := maphash.String(shingleSeed, word)
 			hashes = hashes[:min(len(hashes)+1, shingleWords)]
 			for i := len(hashes) - 1; i > 0; i-- { // each shingle that ended with the previous word grows by this one
@@ -87,8 +87,8 @@ func (s *folderSync) readTexts(ctx context.Context, docs []*storedDocument) erro
 		}
 	}
 	err := s.Read(ctx, slices.Collect(maps.Keys(unread)), true, func(key string, doc *wire.Document) {
-		texts := loader.StoredTexts(doc)
-		unread[key].text = storedText{loader.TextHash(texts), leadHash(texts), sampleShingles(texts)}
+		texts := store.StoredTexts(doc)
+		unread[key].text = storedText{store.TextHash(texts), leadHash(texts), sampleShingles(texts)}
 	})
 	if err != nil {
 		return fmt.Errorf("read the documents of an earlier import: %w", err)
@@ -153,7 +153,7 @@ func (s *folderSync) newRenames() *renames {
 
 // former returns the document that had an item's content under another file name, or nil. It reads the stored texts
 // only if the hash of the file doesn't tell.
-func (r *renames) former(ctx context.Context, item *importer.Item) (*storedDocument, error) {
+func (r *renames) former(ctx context.Context, item *files.Item) (*storedDocument, error) {
 	if doc := r.index.take(item.Hash); doc != nil || len(r.gone) == 0 {
 		return doc, nil
 	}
@@ -163,7 +163,7 @@ func (r *renames) former(ctx context.Context, item *importer.Item) (*storedDocum
 		}
 		r.index.addTexts(r.gone)
 	}
-	return r.index.take(loader.TextHash(loader.TextsOf(&item.Doc))), nil
+	return r.index.take(store.TextHash(store.TextsOf(&item.Doc))), nil
 }
 
 // similarTexts finds the stored documents that another text contains.

@@ -10,12 +10,12 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // ownDimension returns the dimension of the vector that an item brings from another database, or 0.
-func ownDimension(item *importer.Item) int {
+func ownDimension(item *files.Item) int {
 	if item.Err != nil || item.Exported || len(item.Doc.Snippets) == 0 {
 		return 0
 	}
@@ -33,7 +33,7 @@ func (j *Job) guardLengths(ctx context.Context) error {
 		return nil // the import meets any other error again
 	}
 	j.Options.UnitVectors = true
-	if !j.canReadTwice() || !j.isFolder() && importer.IsOneDocument(j.Name) {
+	if !j.canReadTwice() || !j.isFolder() && files.IsOneDocument(j.Name) {
 		return nil
 	}
 	o := j.Options
@@ -48,7 +48,7 @@ func (j *Job) guardLengths(ctx context.Context) error {
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
-		case errors.Is(item.Err, importer.ErrNoMetric):
+		case errors.Is(item.Err, files.ErrNoMetric):
 			return fmt.Errorf("%s: %w", cmp.Or(item.File, j.Name), item.Err)
 		case size > maxHeldBytes:
 			return nil
@@ -116,18 +116,18 @@ func (j *Job) firstDimension() int {
 }
 
 // creatingCollection returns the source's items, and creates a missing collection before it yields the first vector.
-// The settings follow the rule described at importer.Options.Dimension. Otherwise the lines of the import would race to
+// The settings follow the rule described at files.Options.Dimension. Otherwise the lines of the import would race to
 // create the collection: a line without a vector gives it the default embedder, and a line with a vector gives it none.
 // Leading rows whose vector is null are buffered until a later row shows which settings are needed.
-func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[importer.Item] {
+func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[files.Item] {
 	items := r.source.Items
 	defaultDimension := r.options.DefaultDimension
 	lacksEmbedder := j.createdForVectors && !j.hasEmbedder
 	if j.DryRun || !j.mayGetEmbedder && !lacksEmbedder {
 		return items
 	}
-	return func(yield func(importer.Item) bool) {
-		var held []importer.Item
+	return func(yield func(files.Item) bool) {
+		var held []files.Item
 		flush := func() bool {
 			for _, item := range held {
 				if lacksEmbedder && item.Err == nil && !item.Exported && ownDimension(&item) == 0 {
@@ -160,8 +160,8 @@ func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[imp
 				created = true
 				_, _, err := j.Client.PutCollection(ctx, j.Collection, settings, client.IfAbsent())
 				if err != nil && !client.IsAlreadyExists(err) {
-					err = fmt.Errorf("%w: create the collection: %w", importer.ErrInput, err)
-					yield(importer.Item{Number: held[0].Number, Err: err})
+					err = fmt.Errorf("%w: create the collection: %w", files.ErrInput, err)
+					yield(files.Item{Number: held[0].Number, Err: err})
 					return
 				}
 				lacksEmbedder = hasOwnVectors && err == nil
@@ -175,7 +175,7 @@ func (j *Job) creatingCollection(ctx context.Context, r *importRun) iter.Seq[imp
 	}
 }
 
-// embeddedFiles returns the value of importer.Options.EmbeddedFiles: the files whose stored documents took no vector
+// embeddedFiles returns the value of files.Options.EmbeddedFiles: the files whose stored documents took no vector
 // from the file. Earlier releases didn't read pgvector's vectors, so the collection's embedder made new ones. A sync
 // must not replace these working vectors with the file's, whose model is unknown.
 func (s *folderSync) embeddedFiles() map[string]bool {

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
-	"github.com/snipdb/snipdb/httpapi/loader"
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/store"
 )
 
 // Added metadata follows the text. The id of a file or a numbered row doesn't identify that: files take each other's
@@ -75,20 +75,20 @@ func (s *folderSync) readVersions(ctx context.Context) (versions []*version, err
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		}
-		if errors.Is(item.Err, importer.ErrInput) {
+		if errors.Is(item.Err, files.ErrInput) {
 			return nil, item.Err
 		}
 		if item.Err != nil {
 			continue
 		}
 		key, other := s.keys(&item)
-		texts := loader.TextsOf(&item.Doc)
-		v := &version{file: item.File, numbered: s.isNumbered(&item), textHash: loader.TextHash(texts)}
+		texts := store.TextsOf(&item.Doc)
+		v := &version{file: item.File, numbered: s.isNumbered(&item), textHash: store.TextHash(texts)}
 		v.stored = s.own[key]
 		if v.stored == nil {
 			v.stored = s.own[other]
 		}
-		ownID := !v.numbered && loader.TextPath(item.Doc.Metadata) != item.File
+		ownID := !v.numbered && store.TextPath(item.Doc.Metadata) != item.File
 		isUnchanged := func() bool { // it hashes the document, which a record with its own id doesn't need
 			return v.stored != nil && v.stored.File == item.File && v.stored.Hash == s.origin(&item).Hash
 		}

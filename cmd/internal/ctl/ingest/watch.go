@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 )
 
 // --watch compares the sizes and modification times of the files. Unlike notifications of the operating system, that
@@ -29,47 +29,47 @@ const (
 var ErrNotAFile = errors.New("--sync needs a folder or a file")
 
 // listFiles returns the files of a folder, or the one file of that name.
-func listFiles(name string, o importer.Options) ([]importer.File, error) {
+func listFiles(name string, o files.Options) ([]files.File, error) {
 	info, err := os.Stat(name)
 	switch {
 	case err != nil:
 		return nil, err
 	case info.IsDir():
-		return importer.List(name, o)
+		return files.List(name, o)
 	case !info.Mode().IsRegular():
 		return nil, ErrNotAFile
 	}
-	return []importer.File{{Path: filepath.Base(name), Size: info.Size(), Modified: info.ModTime()}}, nil
+	return []files.File{{Path: filepath.Base(name), Size: info.Size(), Modified: info.ModTime()}}, nil
 }
 
-func sameFile(a, b importer.File) bool {
+func sameFile(a, b files.File) bool {
 	return a.Path == b.Path && a.Size == b.Size && a.Modified.Equal(b.Modified)
 }
 
 // Watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
 // to reach or use the collection ends it. show prints the result of a run, and returns its error.
 func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error {
-	var synced map[string]importer.File // the files as the last run has imported them
+	var synced map[string]files.File // the listing as the last run has imported them
 	heldBack := 0
 	for first := true; ; first = false {
-		files, err := listFiles(j.Name, j.Options)
+		listing, err := listFiles(j.Name, j.Options)
 		var report *Report
 		if err == nil {
 			untouched := map[string]bool{}
-			for _, file := range files {
+			for _, file := range listing {
 				untouched[file.Path] = sameFile(file, synced[file.Path])
 			}
-			report, err = j.sync(ctx, files, untouched)
+			report, err = j.sync(ctx, listing, untouched)
 		}
 		if ctx.Err() != nil {
 			return nil
 		}
-		if first && err != nil && !errors.Is(err, importer.ErrInput) { // probably a mistake in the command
+		if first && err != nil && !errors.Is(err, files.ErrInput) { // probably a mistake in the command
 			return show(report, err)
 		}
 		// The next run reads the files again that have failed, or all files if this run broke off.
-		synced = map[string]importer.File{}
-		for _, file := range files {
+		synced = map[string]files.File{}
+		for _, file := range listing {
 			if err == nil && !report.failedFiles[file.Path] {
 				synced[file.Path] = file
 			}
@@ -87,7 +87,7 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 		if first {
 			fmt.Fprintf(j.Stderr, "watching %s; Ctrl-C ends it\n", display.Clean(j.Name))
 		}
-		if !j.awaitChange(ctx, files, err != nil) {
+		if !j.awaitChange(ctx, listing, err != nil) {
 			return nil
 		}
 	}
@@ -95,7 +95,7 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 
 // awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
 // watchRetry. It returns false if the user has interrupted it.
-func (j *Job) awaitChange(ctx context.Context, files []importer.File, retry bool) bool {
+func (j *Job) awaitChange(ctx context.Context, files []files.File, retry bool) bool {
 	start := time.Now()
 	pause := watchEvery
 	changes := 0

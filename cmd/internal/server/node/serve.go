@@ -114,7 +114,7 @@ type Options struct {
 	Now func() time.Time
 	// Log receives the node's log.
 	Log io.Writer
-	// ParserCommand starts a process that calls parser.Main. Without it, the node can't import files.
+	// ParserCommand starts a process that calls sandbox.Main. Without it, the node can't import files.
 	ParserCommand []string
 	// Started, if not nil, is called once the API is being served. groupReady returns nil when the node's Raft group
 	// is ready for requests.

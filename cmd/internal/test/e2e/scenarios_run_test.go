@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -206,8 +206,8 @@ func (doc *exportedDocument) trimPaths(prefix string) {
 		if doc.Title == path { // that of source code
 			doc.Title = trimmed
 		}
-		if doc.ID == importer.FitID(path) { // a shortened id has a hash of the whole path
-			doc.ID = importer.FitID(trimmed)
+		if doc.ID == files.FitID(path) { // a shortened id has a hash of the whole path
+			doc.ID = files.FitID(trimmed)
 			return
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -201,7 +201,7 @@ func whatIsWalked() []fileScenario {
 		name: "a path that can't be an id is shortened",
 		runs: []folderRun{{
 			files: textFiles(longPath, "two\nlines.md"),
-			want:  withIDs(importer.FitID(longPath), importer.FitID("two\nlines.md")),
+			want:  withIDs(files.FitID(longPath), files.FitID("two\nlines.md")),
 		}},
 	}, {
 		name: "a name that is not UTF-8 is read as windows-1252",
@@ -485,7 +485,7 @@ func shortSections(count int) string {
 const wordNamespace = "http://schemas.openxmlformats.org/wordprocessingml/2006/main"
 
 func importerTestdata(t *testing.T, name string) string {
-	content, err := os.ReadFile("../../../../httpapi/importer/testdata/" + name)
+	content, err := os.ReadFile("../../../../httpapi/files/testdata/" + name)
 	if err != nil {
 		t.Fatal(err)
 	}

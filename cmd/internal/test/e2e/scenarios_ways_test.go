@@ -19,7 +19,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/apitest"
 	"github.com/snipdb/snipdb/httpapi/client"
-	"github.com/snipdb/snipdb/httpapi/importer"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -97,11 +97,11 @@ func importWithSnipctl(ctx context.Context, snipctl string, node *proctest.Node,
 
 // uploadEachFile uses the Go client. That reads no folders, so the importer lists the files.
 func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (result storeResult, err error) {
-	options := importer.Options{NoIgnore: r.NoIgnore}
+	options := files.Options{NoIgnore: r.NoIgnore}
 	if !r.NoIgnore {
 		options.SkipFolders = []string{"node_modules", "site-packages"}
 	}
-	files, err := importer.List(r.Folder, options)
+	files, err := files.List(r.Folder, options)
 	if err != nil {
 		return result, err
 	}

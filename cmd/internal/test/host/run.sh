@@ -82,7 +82,7 @@ provide_hub() {
 "$here/vm.sh" build
 rm -rf "$shared"
 mkdir -p "$shared"
-cp -r "$here"/guest/* deploy README.md bin/packages/*.{deb,image.tar} httpapi/importer/testdata/crane.pdf "$shared"
+cp -r "$here"/guest/* deploy README.md bin/packages/*.{deb,image.tar} httpapi/files/testdata/crane.pdf "$shared"
 mkdir "$shared/image"
 tar -xOf bin/packages/*.image.tar layer.tar.gz | tar -xz --no-same-owner -C "$shared/image"
 case $suite in

@@ -1,0 +1,81 @@
+package files
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
+	"github.com/snipdb/snipdb/httpapi/files/internal/textenc"
+)
+
+// ErrEncoding is the error of a file that has bytes which are invalid in its encoding.
+var ErrEncoding = textenc.ErrInvalid
+
+// UTF8 removes a byte order mark. If the mark indicates UTF-16, the text is converted to UTF-8.
+func UTF8(r io.Reader) io.Reader { return textenc.Unchecked(r, "") }
+
+// ownEncoding returns the encoding that the user has named for this very file. For a folder or an archive, the name
+// applies only to the files that aren't UTF-8.
+func (in *input) ownEncoding() string {
+	if in.single {
+		return in.Encoding
+	}
+	return ""
+}
+
+// preview returns the first bytes of a file as text, which may have invalid bytes.
+func (in *input) preview(head []byte) []byte {
+	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), in.ownEncoding())) // neither reader can fail
+	return text
+}
+
+// lines streams the input as UTF-8 with Unix line ends, through a buffer of this size. The file is checked first, so
+// that invalid bytes refuse all of it. In a file that can't be read twice, late ones only end the reading.
+func (in *input) lines(size int) (*bufio.Reader, error) {
+	var start bytes.Buffer // what the checks have taken from in.raw
+	ahead := &limit.Reader{R: in.raw, Left: limit.MaxTextFile, Replay: &start}
+	if in.single { // don't keep a pipe waiting
+		ahead.Left = size
+	}
+	check := func(name string) error {
+		r := io.MultiReader(bytes.NewReader(start.Bytes()), ahead)
+		if in.seekable != nil {
+			r = io.NewSectionReader(in.seekable, 0, in.seekable.Size())
+		}
+		r, in.from = textenc.NewReader(r, name)
+		_, err := io.Copy(io.Discard, r)
+		return err
+	}
+	name := in.ownEncoding()
+	err := check(name)
+	if errors.Is(err, ErrEncoding) {
+		name = in.Encoding
+		err = check(name)
+	}
+	if err != nil && !errors.Is(err, limit.ErrLarge) {
+		return nil, err
+	}
+	text, _ := textenc.NewReader(io.MultiReader(&start, in.raw), name)
+	return bufio.NewReaderSize(textenc.WithUnixLineEnds(text), size), nil
+}
+
+// all returns the whole text of a file that is one document. declared finds the encoding that the file declares, and is
+// nil if its format can't declare one.
+func (in *input) all(maxBytes int64, declared func(raw []byte) string) (text string, err error) {
+	raw, err := io.ReadAll(io.LimitReader(in.raw, maxBytes+1))
+	switch {
+	case err != nil:
+	case int64(len(raw)) > maxBytes:
+		err = fmt.Errorf("the file has more than %d bytes", maxBytes)
+	case in.ownEncoding() != "":
+		text, in.from, err = textenc.Decode(raw, in.Encoding)
+	case declared != nil:
+		text, in.from, err = textenc.DecodeDeclared(raw, declared(raw), in.Encoding)
+	default:
+		text, in.from, err = textenc.DecodeDeclared(raw, "", in.Encoding)
+	}
+	return text, err
+}

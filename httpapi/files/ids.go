@@ -1,0 +1,178 @@
+package files
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// id returns the id of a document: its own, or one made of its file's path and its number in the file.
+func (in *input) id(own string, rec *record) (string, error) {
+	switch {
+	case own != "":
+		return in.Prefix + own, nil
+	case in.path == "" && in.Prefix == "":
+		return "", errors.New(`the document has no "id"; without one a retry would make a second document. ` +
+			"Name the field that has it with --id, or let them be numbered with --prefix NAME")
+	}
+	return in.numberedID(rec), nil
+}
+
+// numberedID returns an id made from the current record's number in its file, such as faq.csv:7.
+func (in *input) numberedID(rec *record) string {
+	id := strconv.Itoa(in.count)
+	if rec.enclosing {
+		id += ":parent"
+	}
+	if in.path != "" {
+		id = in.path + ":" + id
+	}
+	return in.Prefix + id
+}
+
+// PartID returns the id of a part of the document with an id, if that has more snippets than one document may have. The
+// parts count from 1.
+func PartID(id string, number int) string {
+	if number == 1 {
+		return id
+	}
+	return FitID(id + "#" + strconv.Itoa(number))
+}
+
+// madeSuffix matches what numberedID, readText and PartID append to a file's path.
+var madeSuffix = regexp.MustCompile(`^(:\d+(:parent)?)?(#\d+)?$`)
+
+// FileInID checks whether an id was generated from a file's path. If so, name is the beginning of the id: Prefix and
+// the path, possibly without a compression's extension such as .gz. Otherwise name is "". numbered is true if a
+// record's number follows the name, as in faq.csv:7.
+func (o *Options) FileInID(id, file string) (name string, numbered bool) {
+	for _, unpacked := range unpackedNames(file) {
+		name := o.Prefix + unpacked
+		if suffix, ok := strings.CutPrefix(id, name); ok && madeSuffix.MatchString(suffix) {
+			return name, strings.HasPrefix(suffix, ":")
+		}
+	}
+	return "", false
+}
+
+// FitID returns id if a document may have it. If it is too long or has control characters, FitID returns its beginning
+// followed by a hash of the whole.
+func FitID(id string) string {
+	if snippet.ValidateID("id", id) == nil {
+		return id
+	}
+	sum := sha256.Sum256([]byte(id))
+	hash := "~" + hex.EncodeToString(sum[:8])
+	id = strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, id)
+	return strings.ToValidUTF8(id[:min(len(id), snippet.MaxIDBytes-len(hash))], "") + hash
+}
+
+// Key returns what identifies a document in the collection: its id and, if ids are per owner, its owner.
+func (o *Options) Key(id string, owner *wire.Owner) string {
+	owner = cmp.Or(owner, o.Owner)
+	if !o.IDsPerOwner || owner == nil {
+		return id
+	}
+	return snippet.DocumentKey(id, snippet.Owner{Type: owner.Type, ID: owner.ID})
+}
+
+// QualifiedID returns PATH#ID, the id of a document whose own id another file has. path is Item.Path.
+func (o *Options) QualifiedID(path, id string) string {
+	return FitID(o.Prefix + path + "#" + strings.TrimPrefix(id, o.Prefix))
+}
+
+// uniqueID returns the id under which a document is stored, so that it replaces no other document of the import. If
+// another file uses the same id, this document gets "PATH#ID". namedOwner is the owner that the file gives the
+// document, or nil.
+func (f *files) uniqueID(
+	in *input, rec *record, doc *wire.DocumentInput, namedOwner *wire.Owner, number int,
+) (string, error) {
+	id := doc.ID
+	key := func(id string) string { return f.Key(id, doc.Owner) }
+	canBeNumbered := in.path != "" || in.Prefix != ""
+	qualified := f.QualifiedID(in.path, id)
+	// In the form of the HTTP API, only an id that is too long is changed. The node refuses other invalid ones.
+	if rec.doc == nil || len(id) > snippet.MaxIDBytes {
+		id = FitID(id)
+	}
+	first, taken := f.seen.find(key(id))
+	takenByOtherFile := taken && first.input != in.serial
+	reserved := !taken && f.reserved(key(id), key(qualified))
+	if takenByOtherFile || reserved {
+		in.Note(`the id is "PATH#ID", because another file has the same id`)
+		id = qualified
+		first, taken = f.seen.find(key(id))
+	}
+	// Compare the owners as the file names them, before ForceOwner makes them all the same. A record that names none
+	// belongs to the caller.
+	owner := cmp.Or(namedOwner, f.Owner)
+	switch {
+	case !taken:
+	case f.ForceOwner && hashOwner(owner) != first.owner:
+		return id, fmt.Errorf("documents %d and %d have the id %.100q and different owners, so %w",
+			first.number, number, id, ErrIDCollision)
+	case rec.nested && canBeNumbered:
+		in.Note(`the id is "PATH:NUMBER", because another part of the file has the same id`)
+		id = FitID(in.numberedID(rec))
+	case rec.doc != nil && first.keepsOut(owner):
+		return id, nil // the node refuses the duplicate, and the first document stays
+	case rec.doc != nil: // as in the HTTP API, the last line wins
+		in.LeaveOut("documents that a later one with the same id replaces", 1)
+	default:
+		return id, fmt.Errorf("document %d has this id, too; name a field with different values with --id",
+			first.number)
+	}
+	f.seen.add(key(id), origin{number, in.serial, hashOwner(owner)})
+	return id, nil
+}
+
+// seenIDs detects duplicate ids, where the second document would silently replace the first. It maps the hash of an id
+// to its first document.
+type seenIDs map[uint64]origin
+
+// origin is the number of a document, the serial number of its file, and hashOwner of its owner.
+type origin struct {
+	number, input int
+	owner         uint64
+}
+
+// keepsOut reports whether a later document with the same id names another owner. A document's owner can't change.
+func (o origin) keepsOut(owner *wire.Owner) bool { return owner != nil && hashOwner(owner) != o.owner }
+
+func hashOwner(owner *wire.Owner) uint64 {
+	if owner == nil {
+		return 0
+	}
+	return maphash.Comparable(seed, *owner)
+}
+
+// maxSeenIDs bounds the memory: only the first so many ids are remembered.
+const maxSeenIDs = 2 << 20
+
+var seed = maphash.MakeSeed()
+
+func (s seenIDs) find(id string) (origin, bool) {
+	first, ok := s[maphash.String(seed, id)]
+	return first, ok
+}
+
+func (s seenIDs) add(id string, first origin) {
+	if len(s) < maxSeenIDs {
+		s[maphash.String(seed, id)] = first
+	}
+}
