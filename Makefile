@@ -284,7 +284,7 @@ lint-other-go:
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:
-	@set -e; for folder in $(abspath httpapi/clients/python* httpapi/qdrant/tests $(COZO) $(SEARCH) $(GROWN)); do \
+	@set -e; for folder in $(abspath httpapi/clients/python* httpapi/internal/qdrant/tests $(COZO) $(SEARCH) $(GROWN)); do \
 		cd $$folder; \
 		tools=requirements-dev.txt; [ -e $$tools ] || tools=$(CURDIR)/httpapi/clients/python/$$tools; \
 		if ! python=$$($(CURDIR)/httpapi/clients/python/venv.sh $$tools); then \

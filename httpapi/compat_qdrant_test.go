@@ -17,7 +17,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// What filters, scores and payloads mean is tested against Qdrant's client, in qdrant/tests.
+// What filters, scores and payloads mean is tested against Qdrant's client, in internal/qdrant/tests.
 
 const (
 	pointsPath = "/collections/c/points"

@@ -76,7 +76,7 @@ func consoleProgram(t *testing.T) *apitest.Program {
 func TestConsoleTypes(t *testing.T) {
 	t.Parallel()
 	p := consoleProgram(t)
-	if err := os.CopyFS(filepath.Join(p.Dir, "console"), os.DirFS("console")); err != nil {
+	if err := os.CopyFS(filepath.Join(p.Dir, "console"), os.DirFS("internal/console")); err != nil {
 		t.Fatal(err)
 	}
 	p.Run(t, "node_modules/.bin/tsc", "--project", ".")

@@ -19,7 +19,7 @@
 //     again when an update changes its text, and lose a field that they don't copy.
 //     In clients/python/src/snipdb, see _data.py, and in _collection.py the sets of field names, put, _input, and the
 //     copies in _change and _line. In clients/typescript/src, see index.d.ts and the copy in #change (collection.js);
-//     build.sh then generates cjs. The console has console/api.js and document.js.
+//     build.sh then generates cjs. The console has internal/console/api.js and document.js.
 //  4. Describe it in deploy/manual: CONCEPTS.md, DOCUMENTS.md, and the table of format levels in
 //     deploy/manual/reference/RELEASES.md.
 //
@@ -29,7 +29,7 @@
 //
 // The handlers and the Go and Python clients need no change. These places list operators: the description of the search
 // in openapi.json, which is written by hand; the types in clients/typescript/src/index.d.ts, from which build.sh
-// generates cjs; and the menu in console/filter.js. The packages clients/python-langchain, python-langgraph and
+// generates cjs; and the menu in internal/console/filter.js. The packages clients/python-langchain, python-langgraph and
 // python-llamaindex translate their frameworks' operators into ours. Add what can be wrong with the operator to
 // testdata/wrong-requests.txt.
 package httpapi

@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/qdrant"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
-	"github.com/snipdb/snipdb/httpapi/qdrant"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/gin-gonic/gin"
 
 	"github.com/snipdb/snipdb/cluster/fair"
-	"github.com/snipdb/snipdb/httpapi/console"
 	"github.com/snipdb/snipdb/httpapi/internal/activity"
+	"github.com/snipdb/snipdb/httpapi/internal/console"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

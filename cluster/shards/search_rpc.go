@@ -7,7 +7,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
-	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

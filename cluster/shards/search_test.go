@@ -12,7 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
-	"github.com/snipdb/snipdb/cluster/internal/searchrpc"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchrpc"
 	"github.com/snipdb/snipdb/fsm"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"

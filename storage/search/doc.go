@@ -30,5 +30,5 @@
 //
 // A hit includes the whole snippet.Document, so returning a new field needs no change here. But a field that affects
 // the order of hits must reach package rank in two ways. With one shard, ranked.go provides the field. With several
-// shards, the field travels in rank.Candidate, which shard.go fills and cluster/internal/searchrpc encodes.
+// shards, the field travels in rank.Candidate, which shard.go fills and cluster/shards/internal/searchrpc encodes.
 package search

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
 // architecture is what differs between the kinds of encoders, apart from the switches in forward.h.

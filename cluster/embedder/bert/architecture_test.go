@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 
 	"github.com/snipdb/snipdb/cluster/embedder/bert/berttest"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 )
 
 var laterArchitectures = []string{"xlm-roberta", "mpnet", "modernbert"}

@@ -9,9 +9,9 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
 	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
 // usualMultiplications is how many weights a typical CPU multiplies in a second. It gives the estimate of a model's

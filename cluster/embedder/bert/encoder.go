@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
 // Encoder is a sentence-transformers model. It is safe for concurrent use.

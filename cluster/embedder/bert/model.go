@@ -10,8 +10,8 @@ import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
 const (

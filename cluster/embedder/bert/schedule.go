@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/fair"
 )
 

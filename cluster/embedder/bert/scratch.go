@@ -3,7 +3,7 @@ package bert
 import (
 	"sync"
 
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/fair"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert/internal/tokenizer"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
-	"github.com/snipdb/snipdb/cluster/embedder/internal/tokenizer"
 )
 
 // settings are what a model's files say about its vectors, apart from the network and the pooling. A setting that

@@ -12,9 +12,9 @@ cp src/*.d.ts "$out"
 echo '{ "type": "commonjs" }' >"$out/package.json"
 if [ "${1:-}" = --check ]; then
   diff -rq "$out" cjs || { echo "cjs is out of date: run npm run build" >&2; exit 1; }
-  cmp src/gitignore.js ../../console/gitignore.js || { echo "the copy differs: run npm run build" >&2; exit 1; }
+  cmp src/gitignore.js ../../internal/console/gitignore.js || { echo "the copy differs: run npm run build" >&2; exit 1; }
 else
-  cp src/gitignore.js ../../console/
+  cp src/gitignore.js ../../internal/console/
   rm -rf cjs
   mkdir cjs
   cp "$out"/* cjs

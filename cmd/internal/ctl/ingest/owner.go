@@ -47,7 +47,7 @@ func (j *Job) checkOwners(
 	return refused, nil
 }
 
-// needsNoScan is an files.Previous that skips the files in the map, and each file that becomes a single document.
+// needsNoScan is a files.Previous that skips the files in the map, and each file that becomes a single document.
 type needsNoScan map[string]bool
 
 func (needsNoScan) FileOf(string) string { return "" }

@@ -283,7 +283,7 @@ func (r *importRun) deleteFormer(ctx context.Context, keys []string) error {
 	return nil
 }
 
-// earlierImport is an files.Previous for an import without --sync. It has the source's documents by their keys.
+// earlierImport is a files.Previous for an import without --sync. It has the source's documents by their keys.
 type earlierImport struct {
 	files map[string]string
 	// stale has those that are named after their files, and that the import hasn't come across yet.

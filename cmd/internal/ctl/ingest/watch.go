@@ -49,7 +49,7 @@ func sameFile(a, b files.File) bool {
 // Watch synchronises the folder whenever it has changed, until the user interrupts it. Only the first run's failure
 // to reach or use the collection ends it. show prints the result of a run, and returns its error.
 func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error {
-	var synced map[string]files.File // the listing as the last run has imported them
+	var synced map[string]files.File // the files as the last run has imported them
 	heldBack := 0
 	for first := true; ; first = false {
 		listing, err := listFiles(j.Name, j.Options)

@@ -17,7 +17,7 @@ import (
 
 const (
 	pythonClient  = "../../../../httpapi/clients/python"
-	qdrantTests   = "../../../../httpapi/qdrant/tests"
+	qdrantTests   = "../../../../httpapi/internal/qdrant/tests"
 	packageSource = "../../../../deploy/package"
 )
 

@@ -13,7 +13,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: cluster/internal/searchpb/search.proto
+// source: cluster/shards/internal/searchpb/search.proto
 
 package searchpb
 
@@ -73,11 +73,11 @@ func (x Step) String() string {
 }
 
 func (Step) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_internal_searchpb_search_proto_enumTypes[0].Descriptor()
+	return file_cluster_shards_internal_searchpb_search_proto_enumTypes[0].Descriptor()
 }
 
 func (Step) Type() protoreflect.EnumType {
-	return &file_cluster_internal_searchpb_search_proto_enumTypes[0]
+	return &file_cluster_shards_internal_searchpb_search_proto_enumTypes[0]
 }
 
 func (x Step) Number() protoreflect.EnumNumber {
@@ -86,7 +86,7 @@ func (x Step) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Step.Descriptor instead.
 func (Step) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{0}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{0}
 }
 
 type Request struct {
@@ -112,7 +112,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[0]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -124,7 +124,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[0]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -137,7 +137,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{0}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Request) GetSearchId() uint64 {
@@ -224,7 +224,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[1]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +236,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[1]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +249,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{1}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Query) GetConsistency() string {
@@ -332,7 +332,7 @@ type Search struct {
 
 func (x *Search) Reset() {
 	*x = Search{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[2]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -344,7 +344,7 @@ func (x *Search) String() string {
 func (*Search) ProtoMessage() {}
 
 func (x *Search) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[2]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -357,7 +357,7 @@ func (x *Search) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Search.ProtoReflect.Descriptor instead.
 func (*Search) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{2}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Search) GetMode() string {
@@ -615,7 +615,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[3]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -627,7 +627,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[3]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -640,7 +640,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{3}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Owner) GetType() []byte {
@@ -676,7 +676,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[4]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +688,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[4]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +701,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{4}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Counts) GetSnippets() int64 {
@@ -779,7 +779,7 @@ type UnknownWord struct {
 
 func (x *UnknownWord) Reset() {
 	*x = UnknownWord{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -791,7 +791,7 @@ func (x *UnknownWord) String() string {
 func (*UnknownWord) ProtoMessage() {}
 
 func (x *UnknownWord) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[5]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -804,7 +804,7 @@ func (x *UnknownWord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownWord.ProtoReflect.Descriptor instead.
 func (*UnknownWord) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{5}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnknownWord) GetWord() []byte {
@@ -839,7 +839,7 @@ type Correction struct {
 
 func (x *Correction) Reset() {
 	*x = Correction{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -851,7 +851,7 @@ func (x *Correction) String() string {
 func (*Correction) ProtoMessage() {}
 
 func (x *Correction) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[6]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -864,7 +864,7 @@ func (x *Correction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Correction.ProtoReflect.Descriptor instead.
 func (*Correction) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{6}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Correction) GetFrom() []byte {
@@ -893,7 +893,7 @@ type TextCounts struct {
 
 func (x *TextCounts) Reset() {
 	*x = TextCounts{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -905,7 +905,7 @@ func (x *TextCounts) String() string {
 func (*TextCounts) ProtoMessage() {}
 
 func (x *TextCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[7]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -918,7 +918,7 @@ func (x *TextCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TextCounts.ProtoReflect.Descriptor instead.
 func (*TextCounts) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{7}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *TextCounts) GetSnippets() uint64 {
@@ -953,7 +953,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -965,7 +965,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[8]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -978,7 +978,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{8}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Term) GetTerm() []byte {
@@ -1006,7 +1006,7 @@ type Scored struct {
 
 func (x *Scored) Reset() {
 	*x = Scored{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1018,7 @@ func (x *Scored) String() string {
 func (*Scored) ProtoMessage() {}
 
 func (x *Scored) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[9]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1031,7 @@ func (x *Scored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Scored.ProtoReflect.Descriptor instead.
 func (*Scored) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{9}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Scored) GetNumber() uint64 {
@@ -1074,7 +1074,7 @@ type Response struct {
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1086,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[10]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1099,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{10}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Response) GetSearchId() uint64 {
@@ -1207,7 +1207,7 @@ type Understood struct {
 
 func (x *Understood) Reset() {
 	*x = Understood{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1219,7 @@ func (x *Understood) String() string {
 func (*Understood) ProtoMessage() {}
 
 func (x *Understood) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[11]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1232,7 @@ func (x *Understood) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Understood.ProtoReflect.Descriptor instead.
 func (*Understood) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Understood) GetSpeakers() [][]byte {
@@ -1286,7 +1286,7 @@ type ReadPosition struct {
 
 func (x *ReadPosition) Reset() {
 	*x = ReadPosition{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1298,7 @@ func (x *ReadPosition) String() string {
 func (*ReadPosition) ProtoMessage() {}
 
 func (x *ReadPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[12]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1311,7 @@ func (x *ReadPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadPosition.ProtoReflect.Descriptor instead.
 func (*ReadPosition) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadPosition) GetIndex() uint64 {
@@ -1382,7 +1382,7 @@ type Candidates struct {
 
 func (x *Candidates) Reset() {
 	*x = Candidates{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1394,7 @@ func (x *Candidates) String() string {
 func (*Candidates) ProtoMessage() {}
 
 func (x *Candidates) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[13]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1407,7 @@ func (x *Candidates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Candidates.ProtoReflect.Descriptor instead.
 func (*Candidates) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Candidates) GetNear() *CandidateList {
@@ -1509,7 +1509,7 @@ type CandidateList struct {
 
 func (x *CandidateList) Reset() {
 	*x = CandidateList{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1521,7 @@ func (x *CandidateList) String() string {
 func (*CandidateList) ProtoMessage() {}
 
 func (x *CandidateList) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[14]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1534,7 @@ func (x *CandidateList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CandidateList.ProtoReflect.Descriptor instead.
 func (*CandidateList) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CandidateList) GetNumbers() []uint64 {
@@ -1675,7 +1675,7 @@ type Hit struct {
 
 func (x *Hit) Reset() {
 	*x = Hit{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1687,7 @@ func (x *Hit) String() string {
 func (*Hit) ProtoMessage() {}
 
 func (x *Hit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[15]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1700,7 @@ func (x *Hit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hit.ProtoReflect.Descriptor instead.
 func (*Hit) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Hit) GetId() string {
@@ -1933,7 +1933,7 @@ type Neighbor struct {
 
 func (x *Neighbor) Reset() {
 	*x = Neighbor{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1945,7 +1945,7 @@ func (x *Neighbor) String() string {
 func (*Neighbor) ProtoMessage() {}
 
 func (x *Neighbor) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[16]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1958,7 +1958,7 @@ func (x *Neighbor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Neighbor.ProtoReflect.Descriptor instead.
 func (*Neighbor) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Neighbor) GetIndex() int64 {
@@ -2002,7 +2002,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2014,7 +2014,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[17]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2027,7 +2027,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Error) GetField() *FieldError {
@@ -2068,7 +2068,7 @@ type FieldError struct {
 
 func (x *FieldError) Reset() {
 	*x = FieldError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2080,7 @@ func (x *FieldError) String() string {
 func (*FieldError) ProtoMessage() {}
 
 func (x *FieldError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[18]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2093,7 @@ func (x *FieldError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldError.ProtoReflect.Descriptor instead.
 func (*FieldError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{18}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FieldError) GetField() []byte {
@@ -2120,7 +2120,7 @@ type DimensionError struct {
 
 func (x *DimensionError) Reset() {
 	*x = DimensionError{}
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[19]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2132,7 +2132,7 @@ func (x *DimensionError) String() string {
 func (*DimensionError) ProtoMessage() {}
 
 func (x *DimensionError) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_internal_searchpb_search_proto_msgTypes[19]
+	mi := &file_cluster_shards_internal_searchpb_search_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2145,7 +2145,7 @@ func (x *DimensionError) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DimensionError.ProtoReflect.Descriptor instead.
 func (*DimensionError) Descriptor() ([]byte, []int) {
-	return file_cluster_internal_searchpb_search_proto_rawDescGZIP(), []int{19}
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DimensionError) GetHave() int64 {
@@ -2162,11 +2162,11 @@ func (x *DimensionError) GetWant() int64 {
 	return 0
 }
 
-var File_cluster_internal_searchpb_search_proto protoreflect.FileDescriptor
+var File_cluster_shards_internal_searchpb_search_proto protoreflect.FileDescriptor
 
-const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
+const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
-	"&cluster/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\xb4\x03\n" +
+	"-cluster/shards/internal/searchpb/search.proto\x12\x10snipdb.search.v1\x1a\x19fsm/command/command.proto\"\xb4\x03\n" +
 	"\aRequest\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12*\n" +
 	"\x04step\x18\x02 \x01(\x0e2\x16.snipdb.search.v1.StepR\x04step\x12-\n" +
@@ -2426,23 +2426,23 @@ const file_cluster_internal_searchpb_search_proto_rawDesc = "" +
 	"STEP_COUNT\x10\x02\x12\r\n" +
 	"\tSTEP_LIST\x10\x03\x12\x0e\n" +
 	"\n" +
-	"STEP_FETCH\x10\x04B4Z2github.com/snipdb/snipdb/cluster/internal/searchpbb\x06proto3"
+	"STEP_FETCH\x10\x04B;Z9github.com/snipdb/snipdb/cluster/shards/internal/searchpbb\x06proto3"
 
 var (
-	file_cluster_internal_searchpb_search_proto_rawDescOnce sync.Once
-	file_cluster_internal_searchpb_search_proto_rawDescData []byte
+	file_cluster_shards_internal_searchpb_search_proto_rawDescOnce sync.Once
+	file_cluster_shards_internal_searchpb_search_proto_rawDescData []byte
 )
 
-func file_cluster_internal_searchpb_search_proto_rawDescGZIP() []byte {
-	file_cluster_internal_searchpb_search_proto_rawDescOnce.Do(func() {
-		file_cluster_internal_searchpb_search_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_cluster_internal_searchpb_search_proto_rawDesc), len(file_cluster_internal_searchpb_search_proto_rawDesc)))
+func file_cluster_shards_internal_searchpb_search_proto_rawDescGZIP() []byte {
+	file_cluster_shards_internal_searchpb_search_proto_rawDescOnce.Do(func() {
+		file_cluster_shards_internal_searchpb_search_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_cluster_shards_internal_searchpb_search_proto_rawDesc), len(file_cluster_shards_internal_searchpb_search_proto_rawDesc)))
 	})
-	return file_cluster_internal_searchpb_search_proto_rawDescData
+	return file_cluster_shards_internal_searchpb_search_proto_rawDescData
 }
 
-var file_cluster_internal_searchpb_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
-var file_cluster_internal_searchpb_search_proto_goTypes = []any{
+var file_cluster_shards_internal_searchpb_search_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_cluster_shards_internal_searchpb_search_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_cluster_shards_internal_searchpb_search_proto_goTypes = []any{
 	(Step)(0),                // 0: snipdb.search.v1.Step
 	(*Request)(nil),          // 1: snipdb.search.v1.Request
 	(*Query)(nil),            // 2: snipdb.search.v1.Query
@@ -2466,7 +2466,7 @@ var file_cluster_internal_searchpb_search_proto_goTypes = []any{
 	(*DimensionError)(nil),   // 20: snipdb.search.v1.DimensionError
 	(*command.TxnState)(nil), // 21: snipdb.command.v1.TxnState
 }
-var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
+var file_cluster_shards_internal_searchpb_search_proto_depIdxs = []int32{
 	0,  // 0: snipdb.search.v1.Request.step:type_name -> snipdb.search.v1.Step
 	2,  // 1: snipdb.search.v1.Request.query:type_name -> snipdb.search.v1.Query
 	5,  // 2: snipdb.search.v1.Request.totals:type_name -> snipdb.search.v1.Counts
@@ -2501,33 +2501,33 @@ var file_cluster_internal_searchpb_search_proto_depIdxs = []int32{
 	0,  // [0:27] is the sub-list for field type_name
 }
 
-func init() { file_cluster_internal_searchpb_search_proto_init() }
-func file_cluster_internal_searchpb_search_proto_init() {
-	if File_cluster_internal_searchpb_search_proto != nil {
+func init() { file_cluster_shards_internal_searchpb_search_proto_init() }
+func file_cluster_shards_internal_searchpb_search_proto_init() {
+	if File_cluster_shards_internal_searchpb_search_proto != nil {
 		return
 	}
-	file_cluster_internal_searchpb_search_proto_msgTypes[0].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[4].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[11].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[12].OneofWrappers = []any{}
-	file_cluster_internal_searchpb_search_proto_msgTypes[15].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[0].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[2].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[4].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[11].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[12].OneofWrappers = []any{}
+	file_cluster_shards_internal_searchpb_search_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_internal_searchpb_search_proto_rawDesc), len(file_cluster_internal_searchpb_search_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_shards_internal_searchpb_search_proto_rawDesc), len(file_cluster_shards_internal_searchpb_search_proto_rawDesc)),
 			NumEnums:      1,
 			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_cluster_internal_searchpb_search_proto_goTypes,
-		DependencyIndexes: file_cluster_internal_searchpb_search_proto_depIdxs,
-		EnumInfos:         file_cluster_internal_searchpb_search_proto_enumTypes,
-		MessageInfos:      file_cluster_internal_searchpb_search_proto_msgTypes,
+		GoTypes:           file_cluster_shards_internal_searchpb_search_proto_goTypes,
+		DependencyIndexes: file_cluster_shards_internal_searchpb_search_proto_depIdxs,
+		EnumInfos:         file_cluster_shards_internal_searchpb_search_proto_enumTypes,
+		MessageInfos:      file_cluster_shards_internal_searchpb_search_proto_msgTypes,
 	}.Build()
-	File_cluster_internal_searchpb_search_proto = out.File
-	file_cluster_internal_searchpb_search_proto_goTypes = nil
-	file_cluster_internal_searchpb_search_proto_depIdxs = nil
+	File_cluster_shards_internal_searchpb_search_proto = out.File
+	file_cluster_shards_internal_searchpb_search_proto_goTypes = nil
+	file_cluster_shards_internal_searchpb_search_proto_depIdxs = nil
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheManualNamesWhatIsIgnored(t *testing.T) {
-	manual, err := os.ReadFile("../../deploy/manual/reference/QDRANT.md")
+	manual, err := os.ReadFile("../../../deploy/manual/reference/QDRANT.md")
 	if err != nil {
 		t.Fatal(err)
 	}

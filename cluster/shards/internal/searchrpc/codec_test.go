@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchpb"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/search/text"
@@ -280,7 +280,7 @@ func TestAFutureRequestFieldIsRefused(t *testing.T) {
 	body, err := EncodeRequest(goldenRequests(t)["request-everything"])
 	must(t, err)
 	for _, name := range []string{"Request", "Query", "Search", "Owner", "Counts", "TextCounts", "Term", "Scored"} {
-		file := protodesc.ToFileDescriptorProto(searchpb.File_cluster_internal_searchpb_search_proto)
+		file := protodesc.ToFileDescriptorProto(searchpb.File_cluster_shards_internal_searchpb_search_proto)
 		i := slices.IndexFunc(file.MessageType, func(m *descriptorpb.DescriptorProto) bool {
 			return m.GetName() == name
 		})

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchpb"
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"

@@ -3,7 +3,7 @@ package searchrpc
 import (
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchpb"
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

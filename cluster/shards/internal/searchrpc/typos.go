@@ -1,7 +1,7 @@
 package searchrpc
 
 import (
-	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchpb"
 	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
 )

@@ -18,7 +18,7 @@ import (
 	"errors"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/cluster/internal/searchpb"
+	"github.com/snipdb/snipdb/cluster/shards/internal/searchpb"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
