@@ -156,7 +156,7 @@ func (s *sweep) attempt(ctx context.Context, from pointID, size int, exclusive b
 	done, err = s.commit(ctx, p)
 	if done {
 		for _, found := range p.found {
-			delete(s.missing, snippet.DocumentID(found.GetId()))
+			delete(s.missing, found.Key().ID())
 		}
 	}
 	return p, done, err
