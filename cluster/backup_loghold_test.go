@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 func newHoldingCluster(t *testing.T, forMembers, forArchiver bool) *testCluster {
@@ -64,7 +64,7 @@ func TestAllMembersHoldTheLogForTheArchiver(t *testing.T) {
 }
 
 func TestTheBackupNodeKeepsItsTurnIfItHasTheLog(t *testing.T) {
-	nodes := []wire.NodeStatus{
+	nodes := []status.NodeStatus{
 		{ID: "leader", Role: "leader", Reachable: true},
 		{ID: "follower", Role: "follower", Reachable: true},
 		{ID: "learner", Role: "learner", Reachable: true},

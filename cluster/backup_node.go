@@ -8,7 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 const (
@@ -103,7 +103,7 @@ var backupRoles = []contract.Role{contract.Learner, contract.Follower, contract.
 //  5. a learner;
 //  6. the node of the newest backup, because each node has its own data files, and a store reuses only identical ones;
 //  7. a follower.
-func backupNode(nodes []wire.NodeStatus, backups []backupStatus) (id string) {
+func backupNode(nodes []status.NodeStatus, backups []backupStatus) (id string) {
 	var archived uint64
 	for _, b := range backups {
 		archived = max(archived, b.Archived)

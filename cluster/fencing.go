@@ -10,7 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // fencingState holds the reasons for which this node is fenced off, which means that it must not serve: it is
@@ -73,8 +73,8 @@ type challenger struct {
 }
 
 // clusterIdentity returns the fields of this node's identity that decide a conflict with another cluster.
-func (s *fencingState) clusterIdentity() wire.Identity {
-	return wire.Identity{
+func (s *fencingState) clusterIdentity() status.Identity {
+	return status.Identity{
 		ClusterID:   s.identity.clusterID(),
 		Lineage:     s.lineage(),
 		LedMs:       s.uptime.duration().Milliseconds(),
@@ -120,7 +120,7 @@ func (s *fencingState) shownLineage() contract.Lineage {
 // compareCluster decides the conflict, if there is one, between this node's cluster and that of another node. next is
 // the cluster that replaces this node's, or nil. notify is true if the other node must be told that its cluster was
 // replaced.
-func (s *fencingState) compareCluster(other wire.Identity) (next *successor, notify bool) {
+func (s *fencingState) compareCluster(other status.Identity) (next *successor, notify bool) {
 	self := s.clusterIdentity()
 	own := contract.Lineage(self.Lineage)
 	theirs := contract.Lineage(other.Lineage)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // wantCopyStopped waits until a node has noticed that it is only a copy of a living cluster.
@@ -93,9 +93,9 @@ var errCut = errors.New("the network is cut")
 func (c *testCluster) cutDiscovery(isCut func(from, to string) bool) (off *atomic.Bool) {
 	off = new(atomic.Bool)
 	c.parts = func(id string, p *Parts) {
-		p.Discover = func(ctx context.Context, url string) (wire.Identity, error) {
+		p.Discover = func(ctx context.Context, url string) (status.Identity, error) {
 			if off.Load() && isCut(id, url[len("test://"):]) {
-				return wire.Identity{}, errCut
+				return status.Identity{}, errCut
 			}
 			return c.discover(ctx, url)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // A copy starts without --join at the address of a member, while the cluster is in use. The members don't notice it, so
@@ -46,9 +46,9 @@ func TestACopyElsewhereAsksNobody(t *testing.T) {
 	g := &Group{identity: id, fencing: &fencingState{}, roster: &roster{
 		self: contract.Member{ID: n.id, RaftAddr: "elsewhere:1", HTTPAddr: "test://elsewhere"},
 	}}
-	g.parts.Discover = func(_ context.Context, url string) (wire.Identity, error) {
+	g.parts.Discover = func(_ context.Context, url string) (status.Identity, error) {
 		t.Errorf("it asks %s", url)
-		return wire.Identity{}, errCut
+		return status.Identity{}, errCut
 	}
 	g.askFormerMembers(t.Context())
 }

@@ -22,8 +22,8 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/raftlog"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // waitLimit is the maximum of every wait. It is long, because other packages may be tested at
@@ -419,8 +419,8 @@ func openTestLog(tb testing.TB, dir string) *raftlog.Files {
 	return log
 }
 
-func noScan(context.Context, int64, func(rows, bytes int64)) (wire.Verification, error) {
-	return wire.Verification{}, errors.New("there is no scan here")
+func noScan(context.Context, int64, func(rows, bytes int64)) (status.Verification, error) {
+	return status.Verification{}, errors.New("there is no scan here")
 }
 
 // stop stops a node, and keeps its directory and its state machine.
@@ -450,12 +450,12 @@ func (c *testCluster) wipe(id string) {
 	tn.sm = newMachine()
 }
 
-func (c *testCluster) discover(_ context.Context, url string) (wire.Identity, error) {
+func (c *testCluster) discover(_ context.Context, url string) (status.Identity, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	node := c.up[url[len("test://"):]]
 	if node == nil {
-		return wire.Identity{}, fmt.Errorf("%s does not answer", url)
+		return status.Identity{}, fmt.Errorf("%s does not answer", url)
 	}
 	return node.Identity(), nil
 }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/poll"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // A node with Raft state doesn't look for its cluster, so it wouldn't notice that its join
@@ -57,9 +57,9 @@ type joinWatch struct {
 	roster    *roster
 	fencing   *fencingState
 	urls      []string // without this node's own
-	identify  func(ctx context.Context, url string) (wire.Identity, error)
-	responses map[string]wire.Identity // by URL
-	members   []wire.Identity          // of this node's cluster, in the last check
+	identify  func(ctx context.Context, url string) (status.Identity, error)
+	responses map[string]status.Identity // by URL
+	members   []status.Identity          // of this node's cluster, in the last check
 	// strays counts the members at whose address a node of another cluster responds.
 	strays atomic.Int64
 }
@@ -68,7 +68,7 @@ func (g *Group) newJoinWatch() *joinWatch {
 	w := &joinWatch{
 		o: g.o, host: g.host, log: g.log, identity: g.identity, replica: g.replica, roster: g.roster,
 		fencing:  g.fencing,
-		identify: g.identify, responses: map[string]wire.Identity{},
+		identify: g.identify, responses: map[string]status.Identity{},
 	}
 	for _, url := range g.o.Join {
 		// Skip this node's own address: its API may not be up yet, and its identity is known.
@@ -121,7 +121,7 @@ func (v joinView) text(own string) string {
 func (w *joinWatch) poll(ctx context.Context, hurry bool) joinView {
 	type response struct {
 		url string
-		id  wire.Identity
+		id  status.Identity
 		err error
 	}
 	own, others := w.identity.clusterID(), w.others()

@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // A wiped voter may take part in Raft only when a majority knows that it has no vote. Otherwise a
@@ -123,14 +123,14 @@ func TestASlowForeignJoinAddressIsNamed(t *testing.T) {
 		if id != "n3" {
 			return
 		}
-		p.Discover = func(ctx context.Context, url string) (wire.Identity, error) {
+		p.Discover = func(ctx context.Context, url string) (status.Identity, error) {
 			if url != "test://n4" {
 				return c.discover(ctx, url)
 			}
 			select {
 			case <-time.After(50 * time.Millisecond):
 			case <-ctx.Done():
-				return wire.Identity{}, ctx.Err()
+				return status.Identity{}, ctx.Err()
 			}
 			return c.discover(ctx, url)
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // installStallTimeout is how long the transfer of a snapshot may make no progress before the leader starts over. It
@@ -134,7 +134,7 @@ func (i *install) Read(p []byte) (int, error) {
 }
 
 // install returns the progress of the snapshot that this node is receiving, or nil if there is none.
-func (r *replica) install() *wire.Install {
+func (r *replica) install() *status.Install {
 	b := r.inbox.Load()
 	if b == nil {
 		return nil
@@ -143,7 +143,7 @@ func (r *replica) install() *wire.Install {
 	if i == nil || i.broken.Load() {
 		return nil
 	}
-	return &wire.Install{ReceivedBytes: uint64(i.count.Load()), Bytes: uint64(i.size)}
+	return &status.Install{ReceivedBytes: uint64(i.count.Load()), Bytes: uint64(i.size)}
 }
 
 // installing returns an error while this node receives or restores a snapshot: its state is outdated, and Raft does

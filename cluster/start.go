@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/internal/bootstrap"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/cluster/raftlog"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
@@ -329,7 +329,7 @@ func finishBootstrap(
 }
 
 // identify asks the node at a join address for its identity.
-func (g *Group) identify(ctx context.Context, url string) (wire.Identity, error) {
+func (g *Group) identify(ctx context.Context, url string) (status.Identity, error) {
 	id, err := g.parts.Discover(ctx, url)
 	if err != nil {
 		return id, err
@@ -402,7 +402,7 @@ func (n newcomer) Settled() bool {
 	return n.g.replica.running() && n.ClusterID() != "" || n.g.fencing.replaced() != nil
 }
 
-func (n newcomer) Identify(ctx context.Context, url string) (wire.Identity, error) {
+func (n newcomer) Identify(ctx context.Context, url string) (status.Identity, error) {
 	id, err := n.g.identify(ctx, url)
 	self := n.g.roster.self
 	if err != nil || id.NodeID != self.ID || id.RaftAddr == self.RaftAddr {
@@ -415,7 +415,7 @@ func (n newcomer) Identify(ctx context.Context, url string) (wire.Identity, erro
 }
 
 // Join returns when a leader has added this node.
-func (n newcomer) Join(ctx context.Context, member wire.Identity) error {
+func (n newcomer) Join(ctx context.Context, member status.Identity) error {
 	resp, err := n.g.presence.announceTo(ctx, member.NodeID, member.RaftAddr, true)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/loghold"
 	"github.com/snipdb/snipdb/cluster/internal/statecheck"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // checkOften makes the nodes compare their states often.
@@ -30,7 +30,7 @@ func (c *testCluster) agreeBeyond(index uint64) {
 	c.t.Helper()
 	for _, n := range c.running() {
 		eventually(c.t, n.id+" agrees with the others", func() error {
-			if s := n.LocalStatus().State; s.Verdict != wire.StateAgreed || s.ComparedIndex <= index {
+			if s := n.LocalStatus().State; s.Verdict != status.StateAgreed || s.ComparedIndex <= index {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil
@@ -104,7 +104,7 @@ func TestADivergedFollowerStopsServing(t *testing.T) {
 				return err
 			}
 			for _, s := range report.Nodes {
-				if (s.Verdict == wire.StateDiverged) != (s.ID == bad.id) {
+				if (s.Verdict == status.StateDiverged) != (s.ID == bad.id) {
 					return fmt.Errorf("%s reports %+v", n.id, s)
 				}
 			}
@@ -116,7 +116,7 @@ func TestADivergedFollowerStopsServing(t *testing.T) {
 		t.Errorf("a transfer to the diverged node: %v", err)
 	}
 	report, err := c.leader().CheckState(t.Context(), true)
-	if err != nil || report.Verdict != wire.StateDiverged || len(report.Nodes) != 3 {
+	if err != nil || report.Verdict != status.StateDiverged || len(report.Nodes) != 3 {
 		t.Errorf("the report: %+v, %v", report, err)
 	}
 	c.stop(bad.id)
@@ -186,7 +186,7 @@ func TestDisputedStates(t *testing.T) {
 	bad.sm.diverge()
 	for _, n := range c.running() {
 		eventually(t, n.id+" reports that the states differ", func() error {
-			if s := n.LocalStatus().State; s.Verdict != wire.StateDisputed {
+			if s := n.LocalStatus().State; s.Verdict != status.StateDisputed {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil
@@ -194,7 +194,7 @@ func TestDisputedStates(t *testing.T) {
 	}
 	wantServes(t, leader, bad)
 	report, err := leader.CheckState(t.Context(), true)
-	if err != nil || report.Verdict != wire.StateDisputed {
+	if err != nil || report.Verdict != status.StateDisputed {
 		t.Errorf("the report: %+v, %v", report, err)
 	}
 	c.startOfThree(away.id)
@@ -213,7 +213,7 @@ func TestHashesOfAnotherSchemeAreNotCompared(t *testing.T) {
 			return
 		}
 		same := p.StateHash
-		p.StateHash = func() (int, wire.HashPoint, []wire.HashPoint) {
+		p.StateHash = func() (int, status.HashPoint, []status.HashPoint) {
 			_, now, points := same()
 			for i := range points {
 				points[i].Hash = "hashed in another way"
@@ -225,7 +225,7 @@ func TestHashesOfAnotherSchemeAreNotCompared(t *testing.T) {
 	at := c.write("a", "1").GetIndex()
 	for _, id := range []string{"n1", "n2"} {
 		eventually(t, id+" agrees with the other of its release", func() error {
-			if s := c.nodes[id].LocalStatus().State; s.Verdict != wire.StateAgreed || s.ComparedIndex <= at {
+			if s := c.nodes[id].LocalStatus().State; s.Verdict != status.StateAgreed || s.ComparedIndex <= at {
 				return fmt.Errorf("%+v", s)
 			}
 			return nil
@@ -233,7 +233,7 @@ func TestHashesOfAnotherSchemeAreNotCompared(t *testing.T) {
 	}
 	wantServes(t, c.running()...)
 	report, err := c.nodes["n1"].CheckState(t.Context(), true)
-	if err != nil || len(report.Nodes) != 3 || report.Nodes[2].Verdict != wire.StateUnchecked ||
+	if err != nil || len(report.Nodes) != 3 || report.Nodes[2].Verdict != status.StateUnchecked ||
 		!strings.Contains(report.Nodes[2].Error, "another way") {
 		t.Errorf("the report: %+v, %v", report, err)
 	}
@@ -265,16 +265,16 @@ func TestCheckStateComparesNow(t *testing.T) {
 	c.three()
 	at := c.write("a", "1").GetIndex()
 	report, err := c.follower().CheckState(t.Context(), true)
-	if err != nil || report.Index <= at || report.Verdict != wire.StateAgreed {
+	if err != nil || report.Index <= at || report.Verdict != status.StateAgreed {
 		t.Fatalf("after entry %d: %+v, %v", at, report, err)
 	}
 	for _, n := range report.Nodes {
-		if !n.Voter || !n.Reachable || n.Verdict != wire.StateAgreed || n.At.Index != report.Index {
+		if !n.Voter || !n.Reachable || n.Verdict != status.StateAgreed || n.At.Index != report.Index {
 			t.Errorf("%+v", n)
 		}
 	}
 	again, err := c.leader().CheckState(t.Context(), false)
-	if err != nil || again.Index < report.Index || again.Verdict != wire.StateAgreed {
+	if err != nil || again.Index < report.Index || again.Verdict != status.StateAgreed {
 		t.Errorf("without a mark: %+v, %v", again, err)
 	}
 }
@@ -299,7 +299,7 @@ func TestCheckStateWithoutATick(t *testing.T) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	for _, n := range report.Nodes {
-		if !n.Reachable || n.Verdict != wire.StateAgreed {
+		if !n.Reachable || n.Verdict != status.StateAgreed {
 			t.Errorf("%+v", n)
 		}
 	}

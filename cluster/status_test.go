@@ -7,24 +7,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/jsontype"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 func TestBackupNode(t *testing.T) {
-	leader := wire.NodeStatus{ID: "n1", Role: "leader", Reachable: true}
-	follower := wire.NodeStatus{ID: "n2", Role: "follower", Reachable: true}
-	other := wire.NodeStatus{ID: "n3", Role: "follower", Reachable: true}
-	learner := wire.NodeStatus{ID: "n4", Role: "learner", Reachable: true}
-	restoring := wire.NodeStatus{ID: "n0", Role: "learner", Reachable: true, Restoring: true}
-	dead := wire.NodeStatus{ID: "n0", Role: "follower"}
+	leader := status.NodeStatus{ID: "n1", Role: "leader", Reachable: true}
+	follower := status.NodeStatus{ID: "n2", Role: "follower", Reachable: true}
+	other := status.NodeStatus{ID: "n3", Role: "follower", Reachable: true}
+	learner := status.NodeStatus{ID: "n4", Role: "learner", Reachable: true}
+	restoring := status.NodeStatus{ID: "n0", Role: "learner", Reachable: true, Restoring: true}
+	dead := status.NodeStatus{ID: "n0", Role: "follower"}
 	for _, c := range []struct {
 		want  string
-		nodes []wire.NodeStatus
+		nodes []status.NodeStatus
 	}{
-		{"n4", []wire.NodeStatus{leader, follower, other, learner}},
-		{"n2", []wire.NodeStatus{other, leader, follower, restoring, dead}},
-		{"n1", []wire.NodeStatus{leader, dead}},
-		{"", []wire.NodeStatus{dead}},
+		{"n4", []status.NodeStatus{leader, follower, other, learner}},
+		{"n2", []status.NodeStatus{other, leader, follower, restoring, dead}},
+		{"n1", []status.NodeStatus{leader, dead}},
+		{"", []status.NodeStatus{dead}},
 	} {
 		if got := backupNode(c.nodes, make([]backupStatus, len(c.nodes))); got != c.want {
 			t.Errorf("got %q, want %q of %+v", got, c.want, c.nodes)
@@ -34,14 +35,14 @@ func TestBackupNode(t *testing.T) {
 
 // testdata/status-previous.json is how the previous release sends this status.
 func TestStatusIsCompatibleWithThePreviousRelease(t *testing.T) {
-	want := wire.NodeStatus{
+	want := status.NodeStatus{
 		ID: "n1", RaftAddr: "r", HTTPAddr: "h", Role: "leader", Voter: true, Reachable: true, AppliedIndex: 1<<60 + 1,
-		SnapshotAge: 1.5, Started: wire.Time{Time: time.Unix(1, 0).UTC()}, Refusing: []string{"disk_low"},
-		State: wire.StateStatus{Hash: wire.HashPoint{Index: 5, Term: 1, Hash: "ff"},
-			Point: &wire.HashPoint{Index: 4, Term: 1, Hash: "fe"}, ComparedIndex: 3, Verdict: wire.StateAgreed},
-		Storage: wire.StorageStatus{Stall: "none", BlobBytes: 7,
-			Options: map[string]wire.OptionValue{"o": {Value: "v", Source: "s"}}},
-		Install: &wire.Install{ReceivedBytes: 8, Bytes: 9},
+		SnapshotAge: 1.5, Started: jsontype.Time{Time: time.Unix(1, 0).UTC()}, Refusing: []string{"disk_low"},
+		State: status.StateStatus{Hash: status.HashPoint{Index: 5, Term: 1, Hash: "ff"},
+			Point: &status.HashPoint{Index: 4, Term: 1, Hash: "fe"}, ComparedIndex: 3, Verdict: status.StateAgreed},
+		Storage: status.StorageStatus{Stall: "none", BlobBytes: 7,
+			Options: map[string]status.OptionValue{"o": {Value: "v", Source: "s"}}},
+		Install: &status.Install{ReceivedBytes: 8, Bytes: 9},
 		Errors:  []string{"e"},
 	}
 	previous, err := os.ReadFile("testdata/status-previous.json")
@@ -49,7 +50,7 @@ func TestStatusIsCompatibleWithThePreviousRelease(t *testing.T) {
 	current, err := json.Marshal(want)
 	must(t, err)
 	for _, text := range [][]byte{previous, current} {
-		var got wire.NodeStatus
+		var got status.NodeStatus
 		if err := json.Unmarshal(text, &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s is read as\n%+v, %v, want\n%+v", text, got, err, want)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // loseData removes a stopped node's log, snapshots and state, but not its identity and votes.
@@ -173,7 +173,7 @@ func TestNodesThatWaitForEachOtherDoNotQuoteEachOther(t *testing.T) {
 	}
 	var looks atomic.Int64
 	c.parts = func(_ string, p *Parts) {
-		p.Discover = func(ctx context.Context, url string) (wire.Identity, error) {
+		p.Discover = func(ctx context.Context, url string) (status.Identity, error) {
 			looks.Add(1)
 			return c.discover(ctx, url)
 		}

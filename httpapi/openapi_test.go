@@ -10,10 +10,10 @@ import (
 	"go/doc/comment"
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -420,13 +420,18 @@ func describedParameters(r *route) []object {
 	return out
 }
 
-// readComments returns the comments of package wire: "Type" and "Type.Field".
+// readComments returns the comments of package wire, and of the status types that it has aliases of: "Type" and
+// "Type.Field".
 func readComments(t *testing.T) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	files, err := fs.Glob(os.DirFS("wire"), "*.go")
-	if err != nil {
-		t.Fatal(err)
+	var files []string
+	for _, pattern := range []string{"wire/*.go", "../cluster/status/*.go"} {
+		found, err := filepath.Glob(pattern)
+		if err != nil {
+			t.Fatal(err)
+		}
+		files = append(files, found...)
 	}
 	text := func(groups ...*ast.CommentGroup) string {
 		for _, g := range groups {
@@ -438,7 +443,7 @@ func readComments(t *testing.T) map[string]string {
 		return ""
 	}
 	for _, name := range files {
-		file, err := parser.ParseFile(token.NewFileSet(), "wire/"+name, nil, parser.ParseComments)
+		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -449,6 +454,9 @@ func readComments(t *testing.T) map[string]string {
 			}
 			for _, spec := range gen.Specs {
 				ts := spec.(*ast.TypeSpec)
+				if ts.Assign.IsValid() { // an alias
+					continue
+				}
 				out[ts.Name.Name] = text(ts.Doc, gen.Doc)
 				if st, ok := ts.Type.(*ast.StructType); ok {
 					for _, f := range st.Fields.List {

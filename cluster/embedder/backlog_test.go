@@ -23,7 +23,7 @@ func steadyModel() *fakeModel {
 	return &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
 		time.Sleep(time.Duration(len(texts)) * textTime)
 		bad := func(text string) bool { return strings.Contains(text, "bad") }
-		return slices.ContainsFunc(texts, bad) && status(w, 400, "no")
+		return slices.ContainsFunc(texts, bad) && refuse(w, 400, "no")
 	}}
 }
 

@@ -108,7 +108,7 @@ func (s candidateServer) start() *fakeModel {
 			time.Sleep(time.Until(recovers))
 		}
 		if time.Now().Before(recovers) {
-			return status(w, http.StatusServiceUnavailable, "no vector for "+texts[0])
+			return refuse(w, http.StatusServiceUnavailable, "no vector for "+texts[0])
 		}
 		var data []any
 		for _, text := range texts {

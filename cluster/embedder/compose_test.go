@@ -67,7 +67,7 @@ func TestALaterLeaderSkipsWhatHasNoOutdatedVectors(t *testing.T) {
 		for number := range uint64(texts) {
 			n.colls[0].vectors[number] = []byte{1}
 		}
-		n.lead(&fakeModel{fault: func(_ []string, w http.ResponseWriter) bool { return status(w, 503, "down") }})
+		n.lead(&fakeModel{fault: func(_ []string, w http.ResponseWriter) bool { return refuse(w, 503, "down") }})
 		if scanned := n.lead(&fakeModel{}); !n.replaced || scanned > texts/2+checkedStep {
 			t.Errorf("the second leader has scanned %d texts; it has replaced the vector: %v", scanned, n.replaced)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
 	"github.com/snipdb/snipdb/cluster/fair"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/jsontype"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -112,8 +112,8 @@ type embeddingsRequest struct {
 
 type embeddingsResponse struct {
 	Data []struct {
-		Index     *int        `json:"index"`
-		Embedding wire.Floats `json:"embedding"`
+		Index     *int            `json:"index"`
+		Embedding jsontype.Floats `json:"embedding"`
 	} `json:"data"`
 }
 

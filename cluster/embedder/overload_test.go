@@ -154,7 +154,7 @@ func TestAFloodOfRerankingsLeavesAnotherOwnerItsTurn(t *testing.T) {
 func TestAQueryThatAServerFailsOnHoldsBackNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _ := embedding(t, &memory{}, &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
-			return strings.HasPrefix(texts[0], "a") && status(w, 500, "unsupported value: NaN")
+			return strings.HasPrefix(texts[0], "a") && refuse(w, 500, "unsupported value: NaN")
 		}}, Options{})
 		_, other := underFlood(t, 4, func(ctx context.Context, text string) error {
 			_, err := e.Query(ctx, &snippet.Collection{Embedder: "e"}, text)

@@ -6,13 +6,13 @@ import (
 	"math"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // progress records what the leader has done for a collection in the current term.
 type progress struct {
-	wire.Embedding
+	status.Embedding
 	rate rate
 	// refusal is why the last poll didn't embed the collection's texts, or nil.
 	refusal error
@@ -22,7 +22,7 @@ type progress struct {
 
 // Progress returns how far a collection has been embedded since this node became leader. Other nodes only know how many
 // snippets have no vector. During a change of the model, the figures are for the new model.
-func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
+func (e *Embedders) Progress(c *snippet.Collection) *status.Embedding {
 	latest := c
 	if c.Changing() {
 		latest = c.Waiting()
@@ -41,9 +41,9 @@ func (e *Embedders) Progress(c *snippet.Collection) *wire.Embedding {
 }
 
 // progressOf returns the progress of one generation of vectors.
-func (e *Embedders) progressOf(c *snippet.Collection) *wire.Embedding {
+func (e *Embedders) progressOf(c *snippet.Collection) *status.Embedding {
 	maxTokens, _ := e.TokenLimit(c.Embedder)
-	out := wire.Embedding{Pending: c.Unembedded(), MaxTokens: maxTokens}
+	out := status.Embedding{Pending: c.Unembedded(), MaxTokens: maxTokens}
 	if !e.node.Leader().Self {
 		return &out
 	}

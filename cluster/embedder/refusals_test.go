@@ -45,7 +45,7 @@ func TestARateLimitIsReportedOnceItHasLastedMinutes(t *testing.T) {
 		n.add(0, "a text")
 		var ended atomic.Bool
 		e, _ := embedding(t, n, &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
-			return !ended.Load() && status(w, 429, "the quota for today is used up")
+			return !ended.Load() && refuse(w, 429, "the quota for today is used up")
 		}}, Options{})
 		time.Sleep(90 * time.Second)
 		if probe, lasting := e.Probe(t.Context(), "e"), e.LastingLimit("e"); probe != nil || lasting != nil {
@@ -70,7 +70,7 @@ func TestAServersLimitOfTextsIsLearned(t *testing.T) {
 			n.add(0, fmt.Sprint("text ", i))
 		}
 		m := &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
-			return len(texts) > 10 && status(w, 413, "batch size > maximum allowed batch size 10")
+			return len(texts) > 10 && refuse(w, 413, "batch size > maximum allowed batch size 10")
 		}}
 		embedding(t, n, m, Options{})
 		time.Sleep(time.Minute)

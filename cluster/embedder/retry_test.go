@@ -258,7 +258,7 @@ func (m *fakeModel) count(text string) int {
 	return m.calledWith[text]
 }
 
-func status(w http.ResponseWriter, code int, message string) bool {
+func refuse(w http.ResponseWriter, code int, message string) bool {
 	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(map[string]string{"error": message})
 	return true
@@ -288,20 +288,20 @@ func TestTextsThatAModelRefuses(t *testing.T) {
 		fault func(w http.ResponseWriter) bool
 		short int // longer texts are bad, too
 	}{
-		{"400", "bad", func(w http.ResponseWriter) bool { return status(w, 400, "no") }, 9999},
-		{"500", "bad", func(w http.ResponseWriter) bool { return status(w, 500, "unsupported value: NaN") }, 9999},
-		{"424", "bad", func(w http.ResponseWriter) bool { return status(w, 424, "inference failed") }, 9999},
-		{"502", "bad", func(w http.ResponseWriter) bool { return status(w, 502, "") }, 9999},
+		{"400", "bad", func(w http.ResponseWriter) bool { return refuse(w, 400, "no") }, 9999},
+		{"500", "bad", func(w http.ResponseWriter) bool { return refuse(w, 500, "unsupported value: NaN") }, 9999},
+		{"424", "bad", func(w http.ResponseWriter) bool { return refuse(w, 424, "inference failed") }, 9999},
+		{"502", "bad", func(w http.ResponseWriter) bool { return refuse(w, 502, "") }, 9999},
 		{"no connection", "bad", func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) }, 9999},
 		{"no JSON", "bad", func(w http.ResponseWriter) bool {
 			_, _ = w.Write([]byte(`{"data":[{"embedding":[NaN,NaN]}]}`))
 			return true
 		}, 9999},
-		{"400 for a long text", "bad", func(w http.ResponseWriter) bool { return status(w, 400, "too long") }, 1500},
+		{"400 for a long text", "bad", func(w http.ResponseWriter) bool { return refuse(w, 400, "too long") }, 1500},
 		{"500 for a long text", "bad", func(w http.ResponseWriter) bool {
-			return status(w, 500, "input is too large to process. increase the physical batch size")
+			return refuse(w, 500, "input is too large to process. increase the physical batch size")
 		}, 1500},
-		{"500 without a word for a long text", "bad", func(w http.ResponseWriter) bool { return status(w, 500, "") }, 1500},
+		{"500 without a word for a long text", "bad", func(w http.ResponseWriter) bool { return refuse(w, 500, "") }, 1500},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -349,10 +349,10 @@ func TestTextsThatAModelRefuses(t *testing.T) {
 func TestAnOutageCostsNoText(t *testing.T) {
 	for name, fault := range map[string]func(w http.ResponseWriter) bool{
 		"no connection": func(http.ResponseWriter) bool { panic(http.ErrAbortHandler) },
-		"500":           func(w http.ResponseWriter) bool { return status(w, 500, "out of order") },
-		"503":           func(w http.ResponseWriter) bool { return status(w, 503, "loading the model") },
-		"401":           func(w http.ResponseWriter) bool { return status(w, 401, "") },
-		"400":           func(w http.ResponseWriter) bool { return status(w, 400, "no such model") },
+		"500":           func(w http.ResponseWriter) bool { return refuse(w, 500, "out of order") },
+		"503":           func(w http.ResponseWriter) bool { return refuse(w, 503, "loading the model") },
+		"401":           func(w http.ResponseWriter) bool { return refuse(w, 401, "") },
+		"400":           func(w http.ResponseWriter) bool { return refuse(w, 400, "no such model") },
 		"zeros": func(w http.ResponseWriter) bool {
 			_, _ = io.WriteString(w, `{"data":[{"embedding":[0,0]}]}`)
 			return true
@@ -398,7 +398,7 @@ func TestPassingFailuresCostNoText(t *testing.T) {
 			m.mu.Unlock()
 			switch dice {
 			case 0:
-				return status(w, 500, "out of order")
+				return refuse(w, 500, "out of order")
 			case 1:
 				_, _ = io.WriteString(w, `{"data":[]}`)
 			case 2:
@@ -476,7 +476,7 @@ func TestRateLimits(t *testing.T) {
 						name, value, _ := strings.Cut(one, ": ")
 						w.Header().Set(name, value)
 					}
-					return time.Since(first) < 7*time.Second && status(w, 429, "slow down")
+					return time.Since(first) < 7*time.Second && refuse(w, 429, "slow down")
 				}}
 				n.add(0, "a text")
 				embedding(t, n, m, Options{})
@@ -493,7 +493,7 @@ func TestRateLimits(t *testing.T) {
 			m.fault = func(_ []string, w http.ResponseWriter) bool {
 				calls := m.times()
 				inMinute := func(at time.Time) bool { return time.Since(at) < time.Minute }
-				return len(calls)-slices.IndexFunc(calls, inMinute) > 5 && status(w, 429, "5 calls a minute")
+				return len(calls)-slices.IndexFunc(calls, inMinute) > 5 && refuse(w, 429, "5 calls a minute")
 			}
 			for i := range 1000 {
 				n.add(0, fmt.Sprintf("text %d", i))
@@ -521,7 +521,7 @@ func TestNoServerStopsAnEmbedderForOverAMinute(t *testing.T) {
 				m := &fakeModel{fault: func(_ []string, w http.ResponseWriter) bool {
 					name, value, _ := strings.Cut(header, ": ")
 					w.Header().Set(name, value)
-					return time.Now().Before(recovers) && status(w, code, "come back tomorrow")
+					return time.Now().Before(recovers) && refuse(w, code, "come back tomorrow")
 				}}
 				n := &memory{}
 				n.add(0, "a text")
@@ -562,7 +562,7 @@ func TestABatchAboveTheTokensPerMinuteIsHalved(t *testing.T) {
 				n.add(0, fmt.Sprintf("text %d", i))
 			}
 			embedding(t, n, &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
-				return len(texts) > 10 && status(w, 429, message)
+				return len(texts) > 10 && refuse(w, 429, message)
 			}}, Options{})
 			time.Sleep(within)
 			if got := n.embedded(0); got != 64 {

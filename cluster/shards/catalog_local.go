@@ -15,8 +15,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/atomicfile"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -338,7 +338,7 @@ func (lc *localCatalog) shardsOfOwners(collection string, owners []snippet.Owner
 }
 
 // countSlots returns a status in which only the counts of a shard's owned, leaving and arriving slots are set.
-func (lc *localCatalog) countSlots(shard string) (out wire.ShardStatus) {
+func (lc *localCatalog) countSlots(shard string) (out status.ShardStatus) {
 	c := lc.current()
 	if c == nil {
 		out.Slots = slotCount

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // Forced removal gives up a dead shard and its documents. It is a single change of the catalog, in which the other
@@ -31,8 +31,8 @@ func removedError(name string) error {
 }
 
 // checkRemoval returns a *contract.MembershipError if the named shard is alive, or if force is not set.
-func checkRemoval(all []wire.ShardStatus, name string, force bool) error {
-	var doomed wire.ShardStatus
+func checkRemoval(all []status.ShardStatus, name string, force bool) error {
+	var doomed status.ShardStatus
 	var otherSlots, otherDocuments uint64
 	for _, shard := range all {
 		if shard.Name == name {
@@ -63,7 +63,7 @@ func checkRemoval(all []wire.ShardStatus, name string, force bool) error {
 	if doomed.Slots+doomed.Arriving > 0 {
 		loss += ". A backup or one surviving data directory can bring the shard back, but not after its removal"
 	}
-	if i := slices.IndexFunc(doomed.Nodes, func(n wire.NodeStatus) bool { return n.Reachable }); i >= 0 {
+	if i := slices.IndexFunc(doomed.Nodes, func(n status.NodeStatus) bool { return n.Reachable }); i >= 0 {
 		loss += ". Its node " + doomed.Nodes[i].ID + " still responds"
 	}
 	return &contract.MembershipError{Detail: fmt.Sprintf(

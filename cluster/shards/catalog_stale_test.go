@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // restartWithoutJoin restarts a node so that it finds the other shards only through its copy of the catalog. With
@@ -29,11 +29,11 @@ func (n *node) restartWithoutJoin(move bool) {
 func (n *node) awaitStale(want bool) {
 	n.tb.Helper()
 	eventually(n.tb, fmt.Sprintf("%s has a stale catalog: %v", n.id, want), func() error {
-		status, err := n.shards.Status(n.tb.Context(), func(context.Context) (*wire.Status, error) {
-			return &wire.Status{Nodes: []wire.NodeStatus{n.LocalStatus()}}, nil
+		report, err := n.shards.Status(n.tb.Context(), func(context.Context) (*status.Status, error) {
+			return &status.Status{Nodes: []status.NodeStatus{n.LocalStatus()}}, nil
 		})
 		must(n.tb, err)
-		own := status.Nodes[0]
+		own := report.Nodes[0]
 		if own.StaleCatalog != want || strings.Contains(fmt.Sprint(own.Errors), "is stale") != want {
 			return fmt.Errorf("its status is %+v", own)
 		}

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -59,7 +59,7 @@ func TestIDsPerOwnerSurviveAJoin(t *testing.T) {
 					t.Errorf("shard %s has logged an id index entry", n.name)
 				}
 			}
-			if got := first.checkIDs(false); got.Status != wire.VerifyOK {
+			if got := first.checkIDs(false); got.Status != status.VerifyOK {
 				t.Errorf("%+v", got)
 			}
 		})

@@ -14,8 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/jsontype"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
@@ -95,7 +96,7 @@ func (ix *idIndex) rebuildLoop(ctx context.Context) {
 			continue // an operator's check is running
 		}
 		result := ix.runCheck(ctx, repairEntries)
-		if result.Status == wire.VerifyStopped {
+		if result.Status == status.VerifyStopped {
 			contract.Pause(ctx, ix.scanTimeout())
 			continue
 		}
@@ -130,11 +131,11 @@ func (ix *idIndex) checkOpen(ctx context.Context, shards []string) error {
 // idCheckState is this node's running or last comparison of the id index with the documents.
 type idCheckState struct {
 	mu     sync.Mutex // guards newest
-	newest wire.IDIndexCheck
+	newest status.IDIndexCheck
 }
 
 // update changes the check, and returns a copy of it.
-func (c *idCheckState) update(change func(*wire.IDIndexCheck)) wire.IDIndexCheck {
+func (c *idCheckState) update(change func(*status.IDIndexCheck)) status.IDIndexCheck {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&c.newest)
@@ -144,12 +145,12 @@ func (c *idCheckState) update(change func(*wire.IDIndexCheck)) wire.IDIndexCheck
 }
 
 // begin records the start of a check, unless one is running.
-func (c *idCheckState) begin(node string, rebuild bool) (now wire.IDIndexCheck, started bool) {
-	now = c.update(func(check *wire.IDIndexCheck) {
-		started = check.Status != wire.VerifyRunning
+func (c *idCheckState) begin(node string, rebuild bool) (now status.IDIndexCheck, started bool) {
+	now = c.update(func(check *status.IDIndexCheck) {
+		started = check.Status != status.VerifyRunning
 		if started {
-			*check = wire.IDIndexCheck{
-				Node: node, Status: wire.VerifyRunning, Rebuild: rebuild, Started: &wire.Time{Time: time.Now()},
+			*check = status.IDIndexCheck{
+				Node: node, Status: status.VerifyRunning, Rebuild: rebuild, Started: &jsontype.Time{Time: time.Now()},
 			}
 		}
 	})
@@ -158,7 +159,7 @@ func (c *idCheckState) begin(node string, rebuild bool) (now wire.IDIndexCheck, 
 
 // add counts findings.
 func (c *idCheckState) add(findings []finding) {
-	c.update(func(check *wire.IDIndexCheck) {
+	c.update(func(check *status.IDIndexCheck) {
 		for _, f := range findings {
 			if f.duplicate {
 				check.Duplicates++
@@ -175,15 +176,15 @@ func (c *idCheckState) add(findings []finding) {
 }
 
 // lastCheck implements Shards.IDIndexCheck.
-func (ix *idIndex) lastCheck() wire.IDIndexCheck {
-	return ix.check.update(func(check *wire.IDIndexCheck) {
+func (ix *idIndex) lastCheck() status.IDIndexCheck {
+	return ix.check.update(func(check *status.IDIndexCheck) {
 		check.Node = ix.o.NodeID
-		check.Status = cmp.Or(check.Status, wire.VerifyNone)
+		check.Status = cmp.Or(check.Status, status.VerifyNone)
 	})
 }
 
 // startCheck implements Shards.StartIDIndexCheck.
-func (ix *idIndex) startCheck(repair bool) (now wire.IDIndexCheck, started bool) {
+func (ix *idIndex) startCheck(repair bool) (now status.IDIndexCheck, started bool) {
 	mode := reportOnly
 	if repair {
 		mode = repairAll
@@ -196,29 +197,29 @@ func (ix *idIndex) startCheck(repair bool) (now wire.IDIndexCheck, started bool)
 }
 
 // runCheck runs the check that the caller has begun, and returns its result.
-func (ix *idIndex) runCheck(ctx context.Context, mode repairMode) wire.IDIndexCheck {
+func (ix *idIndex) runCheck(ctx context.Context, mode repairMode) status.IDIndexCheck {
 	before := ix.catalog.current()
 	var err error
 	if before != nil { // a cluster without shards has no id index
 		err = ix.scanAllIDs(ctx, dataShards(before), mode)
 	}
-	result := ix.check.update(func(check *wire.IDIndexCheck) {
-		check.Ended = &wire.Time{Time: time.Now()}
+	result := ix.check.update(func(check *status.IDIndexCheck) {
+		check.Ended = &jsontype.Time{Time: time.Now()}
 		check.Moving = migrating(before) || ix.catalog.current().GetMove() != before.GetMove()
 		switch {
 		case err != nil:
-			check.Status = wire.VerifyStopped
+			check.Status = status.VerifyStopped
 			check.Error = err.Error()
 		case len(check.Problems) > 0:
-			check.Status = wire.VerifyFailed
+			check.Status = status.VerifyFailed
 		default:
-			check.Status = wire.VerifyOK
+			check.Status = status.VerifyOK
 		}
 	})
 	switch {
 	case err != nil:
 		ix.log.Warn("the check of the id index did not finish", "error", err)
-	case result.Status == wire.VerifyFailed:
+	case result.Status == status.VerifyFailed:
 		ix.log.Error("the id index differs from the documents: see `snipctl check consistency --deep`",
 			"missing", result.Missing, "duplicates", result.Duplicates, "problems", result.Problems)
 	default:
@@ -247,7 +248,7 @@ func (ix *idIndex) scanAllIDs(ctx context.Context, shards []string, mode repairM
 			return err
 		},
 		pageDone: func(documents int) {
-			ix.check.update(func(check *wire.IDIndexCheck) { check.Documents += int64(documents) })
+			ix.check.update(func(check *status.IDIndexCheck) { check.Documents += int64(documents) })
 		},
 	}
 	return scan.run(ctx, shards, collections)

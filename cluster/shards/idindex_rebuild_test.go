@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -57,14 +57,14 @@ func (n *node) mustApply(mutations ...*command.Mutation) {
 func nextMillisecond() { time.Sleep(2 * time.Millisecond) }
 
 // checkIDs runs an operator's check of the id index.
-func (n *node) checkIDs(repair bool) (result wire.IDIndexCheck) {
+func (n *node) checkIDs(repair bool) (result status.IDIndexCheck) {
 	n.tb.Helper()
 	started := false
 	eventually(n.tb, "the check of the id index ends", func() error {
 		if !started {
 			_, started = n.shards.StartIDIndexCheck(repair)
 		}
-		if result = n.shards.IDIndexCheck(); !started || result.Status == wire.VerifyRunning {
+		if result = n.shards.IDIndexCheck(); !started || result.Status == status.VerifyRunning {
 			return errors.New("not yet")
 		}
 		return nil
@@ -144,7 +144,7 @@ func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
 			if r.GetOutcome() != command.Outcome_OWNER_CONFLICT {
 				t.Errorf("another owner takes the id: %v", r)
 			}
-			if got := healthy.checkIDs(false); got.Status != wire.VerifyOK || got.Documents != int64(len(ids)) {
+			if got := healthy.checkIDs(false); got.Status != status.VerifyOK || got.Documents != int64(len(ids)) {
 				t.Errorf("%+v", got)
 			}
 		})
@@ -183,7 +183,7 @@ func TestReusedIDsSurviveARecovery(t *testing.T) {
 	victim.recover(end)
 	awaitReopened(t, victim, all)
 	eventually(t, "each id has only its new document", func() error {
-		if got := n.checkIDs(false); got.Status != wire.VerifyOK || got.Documents != int64(len(histories)) {
+		if got := n.checkIDs(false); got.Status != status.VerifyOK || got.Documents != int64(len(histories)) {
 			return fmt.Errorf("%+v", got)
 		}
 		return nil
@@ -213,15 +213,15 @@ func TestCheckAndRepairOfTheIDIndex(t *testing.T) {
 	for range 2 {
 		got := n.checkIDs(false)
 		problems := strings.Join(got.Problems, "\n")
-		if got.Status != wire.VerifyFailed || got.Documents != 3 || got.Missing != 1 || got.Duplicates != 1 ||
+		if got.Status != status.VerifyFailed || got.Documents != 3 || got.Missing != 1 || got.Duplicates != 1 ||
 			got.Repaired != 0 || !strings.Contains(problems, hidden) || !strings.Contains(problems, twice) {
 			t.Fatalf("%+v", got)
 		}
 	}
-	if got := all[1].checkIDs(true); got.Status != wire.VerifyOK || got.Repaired != 2 {
+	if got := all[1].checkIDs(true); got.Status != status.VerifyOK || got.Repaired != 2 {
 		t.Errorf("the repair: %+v", got)
 	}
-	if got := n.checkIDs(false); got.Status != wire.VerifyOK || got.Documents != 2 {
+	if got := n.checkIDs(false); got.Status != status.VerifyOK || got.Documents != 2 {
 		t.Errorf("after the repair: %+v", got)
 	}
 	for id, want := range map[string]string{hidden: "old", twice: "new"} {
@@ -246,7 +246,7 @@ func TestTheIDIndexIsRebuiltInTheBackground(t *testing.T) {
 	all[2].recover(len(all[2].logged()))
 	eventually(t, "the rebuild ends", func() error {
 		got := n.shards.IDIndexCheck()
-		if !got.Rebuild || got.Status != wire.VerifyFailed || got.Duplicates != 1 {
+		if !got.Rebuild || got.Status != status.VerifyFailed || got.Duplicates != 1 {
 			return fmt.Errorf("%+v", got)
 		}
 		return nil
@@ -279,7 +279,7 @@ func TestARecoveredShardOutwaitsADeadOne(t *testing.T) {
 	}
 	dead.open()
 	eventually(t, "the rebuild ends", func() error {
-		if got := n.shards.IDIndexCheck(); got.Status != wire.VerifyOK || got.Repaired != 1 {
+		if got := n.shards.IDIndexCheck(); got.Status != status.VerifyOK || got.Repaired != 1 {
 			return fmt.Errorf("%+v", got)
 		}
 		return nil
@@ -301,12 +301,12 @@ func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 	}
 	all = append(all, startNode(t, "c", all...))
 	for i := 0; len(dataShards(n.shards.catalog.current())) < 3 || migrating(n.shards.catalog.current()); i++ {
-		if got := n.checkIDs(i%2 == 1); got.Status != wire.VerifyOK || got.Duplicates != 0 {
+		if got := n.checkIDs(i%2 == 1); got.Status != status.VerifyOK || got.Duplicates != 0 {
 			t.Fatalf("%+v", got)
 		}
 	}
 	awaitBalanced(t, all)
-	if got := n.checkIDs(false); got.Status != wire.VerifyOK || got.Documents != documents {
+	if got := n.checkIDs(false); got.Status != status.VerifyOK || got.Documents != documents {
 		t.Errorf("after the migration: %+v", got)
 	}
 }
@@ -344,7 +344,7 @@ func TestTheCheckOfTheIDIndexAllowsForWrites(t *testing.T) {
 			writing = false
 		default:
 		}
-		if got := n.checkIDs(i%2 == 1); got.Status != wire.VerifyOK || got.Duplicates != 0 {
+		if got := n.checkIDs(i%2 == 1); got.Status != status.VerifyOK || got.Duplicates != 0 {
 			t.Errorf("%+v", got)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // This file has the methods of Shards that describe the cluster and its members, and those with which an operator
@@ -118,11 +118,11 @@ func (s *Shards) AdmitMember(id string) error { return s.catalog.admitMember(id)
 func (s *Shards) Refresh(ctx context.Context) error { return s.syncer.refresh(ctx) }
 
 // IDIndexCheck returns this node's running or last check of the id index.
-func (s *Shards) IDIndexCheck() wire.IDIndexCheck { return s.ids.lastCheck() }
+func (s *Shards) IDIndexCheck() status.IDIndexCheck { return s.ids.lastCheck() }
 
 // StartIDIndexCheck compares the documents of all shards with the id index in the background, unless this node is doing
 // that already. With repair, it writes the missing entries, and deletes the older of two documents with the same id.
-func (s *Shards) StartIDIndexCheck(repair bool) (now wire.IDIndexCheck, started bool) {
+func (s *Shards) StartIDIndexCheck(repair bool) (now status.IDIndexCheck, started bool) {
 	return s.ids.startCheck(repair)
 }
 

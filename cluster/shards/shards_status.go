@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 
 // statusResponse is a node's report on itself and its shard. Only a leader reports the progress of a migration.
 type statusResponse struct {
-	Node       wire.NodeStatus   `json:"node"`
+	Node       status.NodeStatus `json:"node"`
 	Members    []contract.Member `json:"members"` // of the shard
 	Documents  uint64            `json:"documents"`
 	Moved      uint64            `json:"moved,omitempty"`
@@ -33,7 +33,7 @@ type statusResponse struct {
 }
 
 // shardStatuses returns the status of all shards. It queries all their nodes in parallel.
-func (s *Shards) shardStatuses(ctx context.Context) ([]wire.ShardStatus, error) {
+func (s *Shards) shardStatuses(ctx context.Context) ([]status.ShardStatus, error) {
 	g, err := s.startedGroup()
 	if err != nil {
 		return nil, err
@@ -41,20 +41,20 @@ func (s *Shards) shardStatuses(ctx context.Context) ([]wire.ShardStatus, error) 
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	c := s.catalog.orInitial(g)
-	all := make([]wire.ShardStatus, len(c.GetShards()))
+	all := make([]status.ShardStatus, len(c.GetShards()))
 	var wait sync.WaitGroup
 	for i, shard := range c.GetShards() {
 		wait.Go(func() { all[i] = s.statusOf(ctx, shard) })
 	}
 	wait.Wait()
 	// Leave out drained shards whose nodes have been stopped.
-	return slices.DeleteFunc(all, func(s wire.ShardStatus) bool {
-		return s.State == wire.ShardDrained && s.Term == 0
+	return slices.DeleteFunc(all, func(s status.ShardStatus) bool {
+		return s.State == status.ShardDrained && s.Term == 0
 	}), nil
 }
 
 // statusOf queries all nodes of a shard and merges their reports.
-func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) wire.ShardStatus {
+func (s *Shards) statusOf(ctx context.Context, shard *command.Shard) status.ShardStatus {
 	responses := make([]statusResponse, len(shard.GetNodes()))
 	var wait sync.WaitGroup
 	for i, n := range shard.GetNodes() {
@@ -135,14 +135,14 @@ func (s *Shards) fetchStatus(ctx context.Context, n *command.Member) statusRespo
 	if err == nil {
 		return *out
 	}
-	return statusResponse{Node: wire.NodeStatus{
+	return statusResponse{Node: status.NodeStatus{
 		ID:       n.GetNodeId(),
 		RaftAddr: n.GetRaftAddr(),
 		HTTPAddr: n.GetHttpAddr(),
 		Voter:    !n.GetLearner(),
 		Role:     string(contract.Unknown),
-		State:    wire.StateStatus{Verdict: wire.StateUnchecked},
-		Storage:  wire.StorageStatus{Stall: "none"},
+		State:    status.StateStatus{Verdict: status.StateUnchecked},
+		Storage:  status.StorageStatus{Stall: "none"},
 		Errors:   []string{err.Error()},
 	}}
 }
@@ -189,7 +189,7 @@ func countDocuments(ctx context.Context, g Group) (documents uint64, err error) 
 
 // addShardProblems adds to this node's status what its Raft group doesn't know: that its shard is excluded, that its
 // copy of the catalog is stale, or that its migration waits for the operator.
-func (s *Shards) addShardProblems(n *wire.NodeStatus) {
+func (s *Shards) addShardProblems(n *status.NodeStatus) {
 	if err := s.catalog.excluded(); err != nil {
 		n.Errors = append(n.Errors, err.Error())
 	} else if age, stale := s.catalog.age(s.o.staleAfter); stale {

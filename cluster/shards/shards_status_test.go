@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // Any node reports the status of all shards, including those that don't respond.
@@ -19,7 +19,7 @@ func TestStatusOfAllShards(t *testing.T) {
 		all[0].propose(put(id, "x", ""))
 		documents[shardOf(all[0].shards.catalog.current(), command.Slot("c", id))]++
 	}
-	check := func(n *node, want ...wire.ShardStatus) {
+	check := func(n *node, want ...status.ShardStatus) {
 		t.Helper()
 		got, err := n.shards.shardStatuses(t.Context())
 		must(t, err)
@@ -29,7 +29,7 @@ func TestStatusOfAllShards(t *testing.T) {
 		for i, w := range want {
 			g := got[i]
 			if g.Name != w.Name || g.Leader != w.Leader || g.Error != w.Error || g.Slots != slotCount/2 ||
-				g.Documents != w.Documents || g.State != wire.ShardActive || len(g.Nodes) != 1 {
+				g.Documents != w.Documents || g.State != status.ShardActive || len(g.Nodes) != 1 {
 				t.Errorf("%s says %+v, want %+v", n.id, g, w)
 			}
 			if g.Nodes[0].Errors == nil || g.Nodes[0].Reachable != (w.Error == "") || !g.Nodes[0].Voter {
@@ -37,10 +37,10 @@ func TestStatusOfAllShards(t *testing.T) {
 			}
 		}
 	}
-	first := wire.ShardStatus{Name: Default, Leader: "n-default", Documents: documents[Default]}
+	first := status.ShardStatus{Name: Default, Leader: "n-default", Documents: documents[Default]}
 	for _, n := range all {
-		check(n, first, wire.ShardStatus{Name: "b", Leader: "n-b", Documents: documents["b"]})
+		check(n, first, status.ShardStatus{Name: "b", Leader: "n-b", Documents: documents["b"]})
 	}
 	must(t, all[1].shards.Close(context.Background()))
-	check(all[0], first, wire.ShardStatus{Name: "b", Error: "none of its nodes answers"})
+	check(all[0], first, status.ShardStatus{Name: "b", Error: "none of its nodes answers"})
 }

@@ -1,10 +1,13 @@
 package wire
 
-import "time"
+import (
+	"time"
 
-// Time is a time in a response: UTC, RFC 3339, always with milliseconds, so that the texts
-// sort like the times.
-type Time struct{ time.Time }
+	"github.com/snipdb/snipdb/cluster/jsontype"
+)
+
+// Time is a time in a response: UTC, RFC 3339, always with milliseconds. It embeds a time.Time.
+type Time = jsontype.Time
 
 // Expiry is a document's expiry time, or "never", which is null in JSON. The zero value is an absent field.
 type Expiry struct {
@@ -14,7 +17,7 @@ type Expiry struct {
 }
 
 // ExpiresAt returns the expiry at a time.
-func ExpiresAt(t time.Time) Expiry { return Expiry{Time: Time{t}} }
+func ExpiresAt(t time.Time) Expiry { return Expiry{Time: Time{Time: t}} }
 
 // IsZero reports whether the field is absent.
 func (e Expiry) IsZero() bool { return !e.Never && e.Time.IsZero() }
@@ -34,15 +37,4 @@ func (e *Expiry) UnmarshalJSON(text []byte) error {
 		return nil
 	}
 	return e.Time.UnmarshalJSON(text)
-}
-
-// MarshalJSON implements json.Marshaler. Reading is time.Time's.
-func (t Time) MarshalJSON() ([]byte, error) { return t.AppendJSON(nil), nil }
-
-// AppendJSON appends what MarshalJSON returns. Package time is several times as fast without
-// milliseconds, so they are added here.
-func (t Time) AppendJSON(b []byte) []byte {
-	b = t.UTC().AppendFormat(append(b, '"'), time.RFC3339)
-	ms := t.Nanosecond() / int(time.Millisecond)
-	return append(b[:len(b)-len("Z")], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z', '"')
 }

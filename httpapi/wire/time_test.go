@@ -15,7 +15,7 @@ func TestTimesSortAsStrings(t *testing.T) {
 		1_700_000_000_000, 1_700_000_000_001, 1_700_000_000_010, 1_700_000_000_100, 1_700_000_001_000,
 	} {
 		at := time.UnixMilli(ms).UTC()
-		text, err := json.Marshal(Document{CreatedAt: Time{at}})
+		text, err := json.Marshal(Document{CreatedAt: Time{Time: at}})
 		if err != nil {
 			t.Fatal(err)
 		}

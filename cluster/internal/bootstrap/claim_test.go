@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // fakeNode is a new node that calls the others directly.
@@ -25,10 +25,10 @@ func (n *fakeNode) Pin(cluster string) error {
 	n.cluster = cluster
 	return nil
 }
-func (n *fakeNode) Identify(context.Context, string) (wire.Identity, error) {
-	return wire.Identity{}, errors.New("nobody is there")
+func (n *fakeNode) Identify(context.Context, string) (status.Identity, error) {
+	return status.Identity{}, errors.New("nobody is there")
 }
-func (n *fakeNode) Join(context.Context, wire.Identity) error { return errors.New("no member") }
+func (n *fakeNode) Join(context.Context, status.Identity) error { return errors.New("no member") }
 func (n *fakeNode) SendClaim(_ context.Context, to Server, c *Claim) error {
 	return n.all[to.ID].OnClaim(n.id, c)
 }

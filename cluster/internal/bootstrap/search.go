@@ -13,7 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/poll"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 const (
@@ -41,9 +41,9 @@ type Node interface {
 	// Identify fetches the identity of the node at a join address. If that node has the same id as this one, the
 	// error is a *contract.MembershipError. The identity's Shard is set if the node belongs to another shard, which
 	// was bootstrapped after this node's shard. The identity is empty for a node that doesn't count.
-	Identify(ctx context.Context, url string) (wire.Identity, error)
+	Identify(ctx context.Context, url string) (status.Identity, error)
 	// Join asks a member to add this node to the cluster, and starts Raft.
-	Join(ctx context.Context, member wire.Identity) error
+	Join(ctx context.Context, member status.Identity) error
 	// SendClaim sends a claim to another new node.
 	SendClaim(ctx context.Context, to Server, c *Claim) error
 	// StartRaft starts Raft, so that this node can vote for the one that bootstraps the cluster.
@@ -133,12 +133,12 @@ func (s *Search) logState(stage string, err error) {
 
 // pollResult is what the join addresses answered.
 type pollResult struct {
-	members  []wire.Identity // nodes that belong to a cluster
-	clusters []string        // their clusters
-	voters   []Server        // new nodes that may bootstrap a cluster, this one included
-	newer    string          // a cluster that replaced the one of some nodes
-	shard    string          // another shard, whose existence proves that the cluster exists
-	silent   error           // why some addresses did not answer
+	members  []status.Identity // nodes that belong to a cluster
+	clusters []string          // their clusters
+	voters   []Server          // new nodes that may bootstrap a cluster, this one included
+	newer    string            // a cluster that replaced the one of some nodes
+	shard    string            // another shard, whose existence proves that the cluster exists
+	silent   error             // why some addresses did not answer
 }
 
 // step asks the join addresses, and then joins or bootstraps a cluster if it can. It returns what
@@ -186,7 +186,7 @@ func (s *Search) step(ctx context.Context) (stage string, err error) {
 }
 
 func (s *Search) joinCluster(
-	ctx context.Context, cluster string, members []wire.Identity,
+	ctx context.Context, cluster string, members []status.Identity,
 ) (stage string, err error) {
 	own := s.node.ClusterID()
 	agreed, _ := s.agreement.current()
@@ -215,7 +215,7 @@ func (s *Search) poll(ctx context.Context) (pollResult, error) {
 	ctx, cancel := poll.WithTimeout(ctx, identifyTimeout)
 	defer cancel()
 	type answer struct {
-		id  wire.Identity
+		id  status.Identity
 		err error
 	}
 	answers := make(chan answer, len(s.o.Join))
@@ -225,12 +225,12 @@ func (s *Search) poll(ctx context.Context) (pollResult, error) {
 			answers <- answer{id, err}
 		}()
 	}
-	var nodes []wire.Identity
+	var nodes []status.Identity
 	var silent []string
 	for range s.o.Join {
 		a := <-answers
 		var refused *contract.MembershipError
-		known := func(o wire.Identity) bool { return o.NodeID == a.id.NodeID }
+		known := func(o status.Identity) bool { return o.NodeID == a.id.NodeID }
 		switch {
 		case errors.As(a.err, &refused):
 			return pollResult{}, a.err
@@ -254,16 +254,16 @@ func (s *Search) poll(ctx context.Context) (pollResult, error) {
 
 // Replaces reports whether the cluster of node has replaced the cluster of old. It has if it was recovered from old's
 // data, unless old's cluster has had a leader ever since before that recovery: then node's cluster is only a copy.
-func Replaces(node, old wire.Identity) bool {
+func Replaces(node, old status.Identity) bool {
 	return contract.Lineage(node.Lineage).Replaces(old.ClusterID) &&
 		(node.RecoveredMs == 0 || old.LedMs <= node.RecoveredMs)
 }
 
 // classify sorts the nodes into members of clusters and possible initial voters.
-func (s *Search) classify(nodes []wire.Identity) pollResult {
+func (s *Search) classify(nodes []status.Identity) pollResult {
 	found := pollResult{voters: []Server{s.o.Self}}
 	for _, n := range nodes {
-		replaces := func(o wire.Identity) bool { return Replaces(o, n) }
+		replaces := func(o status.Identity) bool { return Replaces(o, n) }
 		switch at := slices.IndexFunc(nodes, replaces); {
 		case at >= 0:
 			found.newer = nodes[at].Lineage[0]

@@ -16,7 +16,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/poll"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 const (
@@ -49,19 +49,19 @@ type Group interface {
 // Marks are what a node tells the others about its state.
 type Marks struct {
 	// Scheme is the version of the hash function.
-	Scheme int            `json:"scheme"`
-	Now    wire.HashPoint `json:"now"`
+	Scheme int              `json:"scheme"`
+	Now    status.HashPoint `json:"now"`
 	// Points are the newest marks, by index.
-	Points   []wire.HashPoint `json:"points"`
-	Diverged string           `json:"diverged,omitempty"`
+	Points   []status.HashPoint `json:"points"`
+	Diverged string             `json:"diverged,omitempty"`
 }
 
-func (m *Marks) at(index uint64) (wire.HashPoint, bool) {
-	i, found := slices.BinarySearchFunc(m.Points, index, func(p wire.HashPoint, index uint64) int {
+func (m *Marks) at(index uint64) (status.HashPoint, bool) {
+	i, found := slices.BinarySearchFunc(m.Points, index, func(p status.HashPoint, index uint64) int {
 		return cmp.Compare(p.Index, index)
 	})
 	if !found {
-		return wire.HashPoint{}, false
+		return status.HashPoint{}, false
 	}
 	return m.Points[i], true
 }
@@ -101,7 +101,7 @@ type Options struct {
 	Every time.Duration
 	// Hash returns the version of the hash function, the present hash, and those at the newest
 	// Ticks.
-	Hash func() (scheme int, now wire.HashPoint, points []wire.HashPoint)
+	Hash func() (scheme int, now status.HashPoint, points []status.HashPoint)
 	// Found is a divergence that was found before the last start, or nil.
 	Found      *Divergence
 	Now        func() time.Time
@@ -228,11 +228,11 @@ func (c *Check) compare(ctx context.Context) (isDisputed bool) {
 		verdicts, majority := judge(p.Index, answers)
 		others = addDiverged(others, verdicts, c.o.NodeID)
 		switch verdicts[c.o.NodeID] {
-		case wire.StateAgreed:
+		case status.StateAgreed:
 			settled, disputed = p.Index, 0
-		case wire.StateDisputed:
+		case status.StateDisputed:
 			disputed = p.Index
-		case wire.StateDiverged:
+		case status.StateDiverged:
 			c.diverge(&Divergence{
 				Index:  p.Index,
 				Term:   p.Term,
@@ -258,7 +258,7 @@ func (c *Check) compare(ctx context.Context) (isDisputed bool) {
 // addDiverged adds the other members that have diverged, sorted.
 func addDiverged(to []string, verdicts map[string]string, self string) []string {
 	for id, v := range verdicts {
-		if id != self && v == wire.StateDiverged && !slices.Contains(to, id) {
+		if id != self && v == status.StateDiverged && !slices.Contains(to, id) {
 			to = append(to, id)
 		}
 	}
@@ -362,10 +362,10 @@ func (c *Check) ask(ctx context.Context) []answer {
 // judge compares the members at one index (invariant D1).
 func judge(
 	index uint64, answers []answer,
-) (verdicts map[string]string, majority wire.HashPoint) {
+) (verdicts map[string]string, majority status.HashPoint) {
 	voters := 0
-	votes := map[wire.HashPoint]int{}
-	states := map[wire.HashPoint]bool{}
+	votes := map[status.HashPoint]int{}
+	states := map[status.HashPoint]bool{}
 	for _, a := range answers {
 		if a.member.Voter {
 			voters++
@@ -391,15 +391,15 @@ func judge(
 			continue
 		}
 		p, ok := a.marks.at(index)
-		verdict := wire.StateUnchecked
+		verdict := status.StateUnchecked
 		switch {
 		case !ok:
 		case majority.Index != 0 && p == majority:
-			verdict = wire.StateAgreed
+			verdict = status.StateAgreed
 		case majority.Index != 0:
-			verdict = wire.StateDiverged
+			verdict = status.StateDiverged
 		case len(states) > 1:
-			verdict = wire.StateDisputed
+			verdict = status.StateDisputed
 		}
 		verdicts[a.member.ID] = verdict
 	}
@@ -408,7 +408,7 @@ func judge(
 
 // Compare compares the states of all members at the newest mark that all of them have. With
 // mark, all nodes first store a new one, if there is a leader.
-func (c *Check) Compare(ctx context.Context, mark bool) *wire.Consistency {
+func (c *Check) Compare(ctx context.Context, mark bool) *status.Consistency {
 	if !mark {
 		return c.report(c.ask(ctx))
 	}
@@ -455,19 +455,19 @@ func newestCommon(answers []answer) uint64 {
 	return newest
 }
 
-func (c *Check) report(answers []answer) *wire.Consistency {
-	report := &wire.Consistency{Index: newestCommon(answers), Verdict: wire.StateUnchecked}
+func (c *Check) report(answers []answer) *status.Consistency {
+	report := &status.Consistency{Index: newestCommon(answers), Verdict: status.StateUnchecked}
 	verdicts, majority := judge(report.Index, answers)
 	if majority.Index != 0 {
-		report.Verdict = wire.StateAgreed
+		report.Verdict = status.StateAgreed
 	}
 	for _, a := range answers {
-		s := wire.ConsistencyState{
+		s := status.ConsistencyState{
 			ID:        a.member.ID,
 			HTTPAddr:  a.member.HTTPAddr,
 			Voter:     a.member.Voter,
 			Reachable: a.err == nil,
-			Verdict:   wire.StateUnchecked,
+			Verdict:   status.StateUnchecked,
 		}
 		if a.err != nil {
 			s.Error = a.err.Error()
@@ -481,22 +481,22 @@ func (c *Check) report(answers []answer) *wire.Consistency {
 		}
 		// A node that has stopped stays stopped, even if its state became right again.
 		if s.Diverged != "" {
-			s.Verdict = wire.StateDiverged
+			s.Verdict = status.StateDiverged
 		}
-		if s.Verdict == wire.StateDiverged || s.Verdict == wire.StateDisputed &&
-			report.Verdict != wire.StateDiverged {
+		if s.Verdict == status.StateDiverged || s.Verdict == status.StateDisputed &&
+			report.Verdict != status.StateDiverged {
 			report.Verdict = s.Verdict
 		}
 		report.Nodes = append(report.Nodes, s)
 	}
-	slices.SortFunc(report.Nodes, func(a, b wire.ConsistencyState) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(report.Nodes, func(a, b status.ConsistencyState) int { return cmp.Compare(a.ID, b.ID) })
 	return report
 }
 
 // Status returns what the node's status says about its state.
-func (c *Check) Status() wire.StateStatus {
+func (c *Check) Status() status.StateStatus {
 	marks := c.Marks()
-	s := wire.StateStatus{Hash: marks.Now, Verdict: wire.StateUnchecked, Diverged: marks.Diverged}
+	s := status.StateStatus{Hash: marks.Now, Verdict: status.StateUnchecked, Diverged: marks.Diverged}
 	if n := len(marks.Points); n > 0 {
 		s.Point = &marks.Points[n-1]
 	}
@@ -505,11 +505,11 @@ func (c *Check) Status() wire.StateStatus {
 	s.ComparedIndex = c.settled
 	switch {
 	case s.Diverged != "":
-		s.Verdict = wire.StateDiverged
+		s.Verdict = status.StateDiverged
 	case c.disputed != 0:
-		s.Verdict = wire.StateDisputed
+		s.Verdict = status.StateDisputed
 	case c.settled != 0:
-		s.Verdict = wire.StateAgreed
+		s.Verdict = status.StateAgreed
 	}
 	return s
 }

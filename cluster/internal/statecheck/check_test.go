@@ -11,15 +11,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // TestJudge checks invariant D1. Each row has the nodes' hashes at one index. "-" means that the
 // node has none, "?" that it doesn't answer. A node whose name begins with L has no vote.
 func TestJudge(t *testing.T) {
 	const (
-		agreed, diverged    = wire.StateAgreed, wire.StateDiverged
-		disputed, unchecked = wire.StateDisputed, wire.StateUnchecked
+		agreed, diverged    = status.StateAgreed, status.StateDiverged
+		disputed, unchecked = status.StateDisputed, status.StateUnchecked
 	)
 	for _, row := range []struct {
 		what  string
@@ -56,13 +56,13 @@ func TestJudge(t *testing.T) {
 		for f := range strings.FieldsSeq(row.nodes) {
 			id, hash, _ := strings.Cut(f, "=")
 			a := answer{member: contract.Member{ID: id, Voter: !strings.HasPrefix(id, "L")}}
-			a.marks = &Marks{Points: []wire.HashPoint{{Index: 5, Term: 1, Hash: "old"}}}
+			a.marks = &Marks{Points: []status.HashPoint{{Index: 5, Term: 1, Hash: "old"}}}
 			switch hash {
 			case "?":
 				a.err = errors.New("no answer")
 			case "-":
 			default:
-				a.marks.Points = append(a.marks.Points, wire.HashPoint{Index: 7, Term: 2, Hash: hash})
+				a.marks.Points = append(a.marks.Points, status.HashPoint{Index: 7, Term: 2, Hash: hash})
 			}
 			answers = append(answers, a)
 		}
@@ -72,10 +72,10 @@ func TestJudge(t *testing.T) {
 	}
 	var answers []answer
 	for id, term := range map[string]uint64{"A": 2, "B": 2, "C": 3} {
-		marks := &Marks{Points: []wire.HashPoint{{Index: 7, Term: term, Hash: "x"}}}
+		marks := &Marks{Points: []status.HashPoint{{Index: 7, Term: term, Hash: "x"}}}
 		answers = append(answers, answer{member: contract.Member{ID: id, Voter: true}, marks: marks})
 	}
-	if got, _ := judge(7, answers); got["C"] != wire.StateDiverged {
+	if got, _ := judge(7, answers); got["C"] != status.StateDiverged {
 		t.Errorf("an entry of another term: %v", got)
 	}
 }

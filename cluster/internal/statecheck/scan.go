@@ -9,13 +9,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/cluster/jsontype"
+	"github.com/snipdb/snipdb/cluster/status"
 )
 
 // VerifyState reads the whole state, computes its hash, and reports progress now and then.
 // bytesPerSecond bounds its rate; 0: no bound.
 type VerifyState func(ctx context.Context, bytesPerSecond int64,
-	progress func(rows, bytes int64)) (wire.Verification, error)
+	progress func(rows, bytes int64)) (status.Verification, error)
 
 // Scan runs full scans of the state, one at a time. A bad result doesn't stop the node: a bug in
 // the hash would be the same on every node, and one command must not be able to stop them all.
@@ -25,13 +26,13 @@ type Scan struct {
 	log    *slog.Logger
 
 	mu     sync.Mutex // guards what follows; a leaf
-	newest wire.Verification
+	newest status.Verification
 	cancel context.CancelFunc // stops the scan that runs
 }
 
 // NewScan returns a Scan that has not run yet.
 func NewScan(verify VerifyState, now func() time.Time, log *slog.Logger, registerer prometheus.Registerer) *Scan {
-	s := &Scan{verify: verify, now: now, log: log, newest: wire.Verification{Status: wire.VerifyNone}}
+	s := &Scan{verify: verify, now: now, log: log, newest: status.Verification{Status: status.VerifyNone}}
 	promauto.With(registerer).NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "snipdb_cluster_state_verify_problems",
 		Help: "What the newest full scan found wrong with this node's state; 0 also if there was none.",
@@ -43,12 +44,12 @@ func NewScan(verify VerifyState, now func() time.Time, log *slog.Logger, registe
 func (s *Scan) Start(ctx context.Context, spawn func(func()), bytesPerSecond int64) (started bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.newest.Status == wire.VerifyRunning {
+	if s.newest.Status == status.VerifyRunning {
 		return false
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	s.cancel = cancel
-	s.newest = wire.Verification{Status: wire.VerifyRunning, Started: &wire.Time{Time: s.now()}}
+	s.newest = status.Verification{Status: status.VerifyRunning, Started: &jsontype.Time{Time: s.now()}}
 	spawn(func() {
 		defer cancel()
 		s.run(ctx, bytesPerSecond)
@@ -64,20 +65,20 @@ func (s *Scan) run(ctx context.Context, bytesPerSecond int64) {
 	})
 	s.mu.Lock()
 	result.Started = s.newest.Started
-	result.Ended = &wire.Time{Time: s.now()}
-	result.Status = wire.VerifyOK
+	result.Ended = &jsontype.Time{Time: s.now()}
+	result.Status = status.VerifyOK
 	if err != nil {
-		result.Status = wire.VerifyStopped
+		result.Status = status.VerifyStopped
 		result.Rows, result.Bytes, result.Error = s.newest.Rows, s.newest.Bytes, err.Error()
 	} else if len(result.Problems) > 0 {
-		result.Status = wire.VerifyFailed
+		result.Status = status.VerifyFailed
 	}
 	s.newest = result
 	s.mu.Unlock()
 	switch result.Status {
-	case wire.VerifyStopped:
+	case status.VerifyStopped:
 		s.log.Warn("the verification of the state did not finish", "rows", result.Rows, "error", err)
-	case wire.VerifyFailed:
+	case status.VerifyFailed:
 		s.log.Error("the verification found that this node's data is not what was written; if the other nodes "+
 			"pass theirs, empty this one's directory and let it join again", "problems", result.Problems)
 	default:
@@ -87,7 +88,7 @@ func (s *Scan) run(ctx context.Context, bytesPerSecond int64) {
 }
 
 // Newest returns the state or the result of the newest scan.
-func (s *Scan) Newest() wire.Verification {
+func (s *Scan) Newest() status.Verification {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest

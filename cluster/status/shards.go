@@ -1,4 +1,4 @@
-package wire
+package status
 
 // ShardStatus is a shard: a Raft group with its part of the data.
 type ShardStatus struct {

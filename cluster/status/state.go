@@ -1,4 +1,6 @@
-package wire
+package status
+
+import "github.com/snipdb/snipdb/cluster/jsontype"
 
 // HashPoint is the hash of a node's visible state after one entry of the log.
 type HashPoint struct {
@@ -52,18 +54,18 @@ type ConsistencyState struct {
 // Verification is the response of /v1/cluster/verification: a full scan of one
 // node's state.
 type Verification struct {
-	Node     string   `json:"node"`
-	Status   string   `json:"status"` // none, running, ok, failed, stopped
-	Started  *Time    `json:"started,omitempty"`
-	Ended    *Time    `json:"ended,omitempty"`
-	Rows     int64    `json:"rows"`
-	Bytes    int64    `json:"bytes"`
-	Index    uint64   `json:"index,omitempty"`
-	Term     uint64   `json:"term,omitempty"`
-	Stored   string   `json:"stored,omitempty"`
-	Computed string   `json:"computed,omitempty"`
-	Problems []string `json:"problems,omitempty"`
-	Error    string   `json:"error,omitempty"`
+	Node     string         `json:"node"`
+	Status   string         `json:"status"` // none, running, ok, failed, stopped
+	Started  *jsontype.Time `json:"started,omitempty"`
+	Ended    *jsontype.Time `json:"ended,omitempty"`
+	Rows     int64          `json:"rows"`
+	Bytes    int64          `json:"bytes"`
+	Index    uint64         `json:"index,omitempty"`
+	Term     uint64         `json:"term,omitempty"`
+	Stored   string         `json:"stored,omitempty"`
+	Computed string         `json:"computed,omitempty"`
+	Problems []string       `json:"problems,omitempty"`
+	Error    string         `json:"error,omitempty"`
 }
 
 // The values of Verification.Status.

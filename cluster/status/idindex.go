@@ -1,10 +1,6 @@
-package wire
+package status
 
-// IDIndexInput is the body of POST /v1/cluster/id-index.
-type IDIndexInput struct {
-	// Repair writes the missing entries. Of two documents with the same id, it deletes the one that was updated first.
-	Repair bool `json:"repair,omitempty"`
-}
+import "github.com/snipdb/snipdb/cluster/jsontype"
 
 // IDIndexCheck is the response of /v1/cluster/id-index: a comparison of the documents of all shards with the id index,
 // through which a request finds a document by its id.
@@ -13,9 +9,9 @@ type IDIndexCheck struct {
 	// Status is none, running, ok, failed (problems are left) or stopped (it did not finish: see error).
 	Status string `json:"status"`
 	// Rebuild is true if the node has started the check itself, because a shard was recovered, restored or removed.
-	Rebuild bool  `json:"rebuild,omitempty"`
-	Started *Time `json:"started,omitempty"`
-	Ended   *Time `json:"ended,omitempty"`
+	Rebuild bool           `json:"rebuild,omitempty"`
+	Started *jsontype.Time `json:"started,omitempty"`
+	Ended   *jsontype.Time `json:"ended,omitempty"`
 	// Documents is how many documents were compared.
 	Documents int64 `json:"documents"`
 	// Missing counts the documents that a request by id doesn't find, and Duplicates the ids that two documents have.
