@@ -1,15 +1,17 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log"
 	"net/http"
-	"slices"
 	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 )
 
 const (
@@ -34,62 +36,61 @@ func isBrokenConnection(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// wait returns the pause before the next attempt, given the number of attempts so far. It follows Retry-After, which is
-// either a number of seconds or a date, and otherwise backs off exponentially.
-func (e temporaryError) wait(attempts int) time.Duration {
+// askedWait returns the pause that Retry-After asks for, as a number of seconds or as a date. It is negative if the
+// server names none.
+func (e temporaryError) askedWait() time.Duration {
 	if seconds, err := strconv.ParseUint(e.retryAfter, 10, 32); err == nil {
 		return time.Duration(seconds) * time.Second
 	}
-	if date, err := http.ParseTime(e.retryAfter); err == nil && time.Until(date) > 0 {
+	if date, err := http.ParseTime(e.retryAfter); err == nil {
 		return time.Until(date)
 	}
-	return firstBackoff << (attempts - 1)
+	return -1
 }
 
-// source is a URL that is still to be tried, or retried.
-type source struct {
-	url      string
-	attempts int
-	due      time.Time // of the next attempt
-	failure  error     // of the last attempt
-}
-
-// firstToDeliver returns the content of the first URL that works. It tries each URL once, in order. It then retries the
-// URLs that had a temporary error, in the order in which their waits end.
+// firstToDeliver returns the content of the first URL that works. It tries each URL once, in order, and then repeats
+// that round with the URLs that had a temporary error.
 func firstToDeliver(urls []string, get func(url string) ([]byte, error)) ([]byte, error) {
-	var queue []source
-	for _, url := range urls {
-		queue = append(queue, source{url: url})
+	var final, temporary []error // temporary has the errors of the last round
+	attempts := 0
+	round := func() ([]byte, error) {
+		attempts++
+		tried := urls
+		urls, temporary = nil, nil
+		longestWait := time.Duration(-1)
+		for _, url := range tried {
+			content, err := get(url)
+			failure, isTemporary := errors.AsType[temporaryError](err)
+			switch wait := failure.askedWait(); {
+			case err == nil:
+				return content, nil
+			case !isTemporary:
+				final = append(final, err)
+			case wait > maxWait:
+				final = append(final, fmt.Errorf("%w; the server asks to wait %v", err, wait.Round(time.Second)))
+			default:
+				urls = append(urls, url)
+				temporary = append(temporary, err)
+				longestWait = max(longestWait, wait)
+			}
+		}
+		if len(urls) == 0 {
+			return nil, backoff.Permanent(errors.Join(final...))
+		}
+		if longestWait >= 0 {
+			return nil, &backoff.RetryAfterError{Duration: longestWait}
+		}
+		return nil, errors.Join(temporary...)
 	}
-	var failures []error
-	for len(queue) > 0 {
-		slices.SortStableFunc(queue, func(a, b source) int { return a.due.Compare(b.due) })
-		s := queue[0]
-		queue = queue[1:]
-		if s.failure != nil {
-			wait := max(time.Until(s.due), 0)
-			log.Printf("%v; waiting %v before attempt %d of %d",
-				s.failure, wait.Round(time.Second), s.attempts+1, maxAttempts)
-			<-time.After(wait)
-		}
-		content, err := get(s.url)
-		if err == nil {
-			return content, nil
-		}
-		s.attempts++
-		temporary, ok := errors.AsType[temporaryError](err)
-		if !ok || s.attempts == maxAttempts {
-			failures = append(failures, err)
-			continue
-		}
-		wait := temporary.wait(s.attempts)
-		if wait > maxWait {
-			failures = append(failures, fmt.Errorf("%w; the server asks to wait %v", err, wait.Round(time.Second)))
-			continue
-		}
-		s.failure = err
-		s.due = time.Now().Add(wait)
-		queue = append(queue, s)
+	announce := func(_ error, wait time.Duration) {
+		log.Printf("%v; waiting %v before attempt %d of %d",
+			errors.Join(temporary...), wait.Round(time.Second), attempts+1, maxAttempts)
 	}
-	return nil, errors.Join(failures...)
+	doubling := &backoff.ExponentialBackOff{InitialInterval: firstBackoff, Multiplier: 2, MaxInterval: maxWait}
+	content, err := backoff.Retry(context.Background(), round, backoff.WithBackOff(doubling),
+		backoff.WithMaxTries(maxAttempts), backoff.WithMaxElapsedTime(0), backoff.WithNotify(announce))
+	if err != nil {
+		return nil, errors.Join(append(final, temporary...)...)
+	}
+	return content, nil
 }
