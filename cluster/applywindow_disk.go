@@ -25,9 +25,10 @@ const (
 	usualAmplification = 2
 	overheadFactor     = 16
 	maxOverheadBytes   = 32 << 10
-	// markDuration sets the full rate of the token bucket: a mark of amplified bytes in that time. Compactions leave
-	// half of the mark free, and that half must outlast two rounds of reclaiming, which are ten seconds apart.
-	markDuration = 50 * time.Second
+	// refillDuration sets the full rate of the token bucket: in that time, it allows as many amplified bytes as the
+	// disk's threshold. Compactions leave half of the threshold free, and that half must outlast two rounds of
+	// reclaiming, which are ten seconds apart.
+	refillDuration = 50 * time.Second
 	// leastPace is the share of the full rate at which a node goes on without room for compactions. It may yet reach an
 	// entry that frees space without one, such as the deletion of a collection.
 	leastPace = 1.0 / 8
@@ -50,7 +51,7 @@ type applyThrottle struct {
 	}
 	// storedBytes is that of Parts.
 	storedBytes func() uint64
-	bucket      markBucket
+	bucket      tokenBucket
 	// meanAmplified is the exponential moving average of an entry's amplified bytes.
 	meanAmplified atomic.Uint64
 
@@ -61,18 +62,18 @@ type applyThrottle struct {
 }
 
 // entries returns how many entries may be queued for the state machine, given the size of the unapplied log. They fit
-// above the mark even if each of them stores a whole step.
+// above the threshold even if each of them stores command.StepMemory bytes.
 func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 	if t == nil {
 		return applyWindowEntries
 	}
 	disk := t.gate.Disk()
-	if disk.Mark == 0 {
+	if disk.Threshold == 0 {
 		return applyWindowEntries
 	}
 	// The unapplied log can't be truncated, and catching up on it outruns the compactions too. So once much of it has
 	// piled up, a further delay would cost more space than it saves.
-	if unappliedBytes > diskspace.MaxUnapplied.Of(disk.Mark) {
+	if unappliedBytes > diskspace.MaxUnapplied.Of(disk.Threshold) {
 		t.bucket.forgiveDebt()
 	}
 	used := t.bucket.add(disk, 0)
@@ -89,7 +90,7 @@ func (t *applyThrottle) entries(unappliedBytes uint64) uint64 {
 	case used > 0, disk.Full: // the next entry may be the one that has to close the window
 		return 1
 	}
-	room := disk.Left - min(disk.Left, disk.Mark)
+	room := disk.Left - min(disk.Left, disk.Threshold)
 	return min(max(room/command.StepMemory, leastWindowEntries), applyWindowEntries)
 }
 
@@ -126,8 +127,8 @@ func (t *applyThrottle) charge(amplified uint64) {
 	}
 }
 
-// markBucket is a token bucket that counts in marks, and whose rate follows the free space.
-type markBucket struct {
+// tokenBucket counts in multiples of the disk's threshold. Its rate follows the free space.
+type tokenBucket struct {
 	mu       sync.Mutex      // guards the fields below
 	used     diskspace.Marks // above diskspace.Burst, the bucket is in debt
 	refilled time.Time
@@ -135,20 +136,20 @@ type markBucket struct {
 }
 
 // add refills the bucket for the time that has passed, takes tokens for the bytes, and returns how many are missing.
-func (b *markBucket) add(disk admission.Disk, bytes uint64) (used diskspace.Marks) {
+func (b *tokenBucket) add(disk admission.Disk, bytes uint64) (used diskspace.Marks) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	refill := diskspace.Marks(b.pace * now.Sub(b.refilled).Seconds() / markDuration.Seconds())
+	refill := diskspace.Marks(b.pace * now.Sub(b.refilled).Seconds() / refillDuration.Seconds())
 	b.refilled = now
 	b.pace = pace(disk)
-	taken := diskspace.Marks(bytes) / diskspace.Marks(disk.Mark)
+	taken := diskspace.Marks(bytes) / diskspace.Marks(disk.Threshold)
 	b.used = min(max(b.used-refill, 0)+taken, diskspace.Burst+diskspace.MaxDebt)
 	return b.used
 }
 
 // forgiveDebt leaves the bucket empty if it is in debt.
-func (b *markBucket) forgiveDebt() {
+func (b *tokenBucket) forgiveDebt() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used = min(b.used, diskspace.Burst)
@@ -160,14 +161,14 @@ func pace(disk admission.Disk) float64 {
 	if disk.Full {
 		return 0
 	}
-	room := diskspace.CompactionRoom(disk.Left, disk.Mark)
-	roomAtMark := diskspace.CompactionRoom(disk.Mark, disk.Mark)
-	return min(max(float64(room)/float64(roomAtMark), leastPace), 1)
+	room := diskspace.CompactionRoom(disk.Left, disk.Threshold)
+	roomAtThreshold := diskspace.CompactionRoom(disk.Threshold, disk.Threshold)
+	return min(max(float64(room)/float64(roomAtThreshold), leastPace), 1)
 }
 
-// isHeavy reports whether the entries after one index, up to another, store more than a step of amplified bytes. It
-// judges them by the last ones that this node has applied. A node with such a backlog should not lead: it would apply
-// the backlog without a throttle, and take no writes meanwhile.
+// isHeavy reports whether the entries after one index, up to another, store more amplified bytes than
+// command.StepMemory. It judges them by the last ones that this node has applied. A node with such a backlog should not
+// lead: it would apply the backlog without a throttle, and take no writes meanwhile.
 func (r *replica) isHeavy(after, through uint64) bool {
 	inbox := r.inbox.Load()
 	if inbox == nil || inbox.window.throttle == nil || through <= after {

@@ -17,16 +17,16 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// throttledDisk is a disk with a mark of 100 MiB, and the state machine that stores its rows there.
+// throttledDisk is a disk with a threshold of 100 MiB, and the state machine that stores its rows there.
 type throttledDisk struct {
 	*applyThrottle
 	left, stored uint64
-	mark         uint64
+	threshold    uint64
 	full         bool
 }
 
 func newThrottledDisk(leftMiB uint64) *throttledDisk {
-	d := &throttledDisk{left: leftMiB << 20, mark: 100 << 20}
+	d := &throttledDisk{left: leftMiB << 20, threshold: 100 << 20}
 	d.applyThrottle = &applyThrottle{
 		log:         slog.New(slog.DiscardHandler),
 		gate:        d,
@@ -36,11 +36,11 @@ func newThrottledDisk(leftMiB uint64) *throttledDisk {
 }
 
 func (d *throttledDisk) Disk() admission.Disk {
-	d.full = d.left < d.mark/4 || d.full && d.left < d.mark/2
-	return admission.Disk{Left: d.left, Mark: d.mark, Full: d.full}
+	d.full = d.left < d.threshold/4 || d.full && d.left < d.threshold/2
+	return admission.Disk{Left: d.left, Threshold: d.threshold, Full: d.full}
 }
 
-func (d *throttledDisk) Spare() int64 { return int64(d.left) - int64(d.mark+d.mark/5) }
+func (d *throttledDisk) Spare() int64 { return int64(d.left) - int64(d.threshold+d.threshold/5) }
 
 func (d *throttledDisk) apply(entryKiB, storedKiB uint64) {
 	applied := d.measure([]*raft.Log{{Data: make([]byte, entryKiB<<10)}})
@@ -111,7 +111,7 @@ func TestABacklogStopsBeforeTheDiskIsFull(t *testing.T) {
 			if left := d.left >> 20; left < c.leastMiB || left >= 25 {
 				t.Errorf("%s: %d MiB are left, want %d to 24", c.name, left, c.leastMiB)
 			}
-			for _, leftMiB := range []uint64{49, 50} { // the node takes entries again from half the mark
+			for _, leftMiB := range []uint64{49, 50} { // the node takes entries again from half the threshold
 				d.left = leftMiB << 20
 				d.entries(0)
 				contract.Pause(t.Context(), 2*time.Minute)
@@ -127,7 +127,7 @@ func TestABacklogStopsBeforeTheDiskIsFull(t *testing.T) {
 func TestANearlyFullNodeAppliesWhatFitsEasily(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newThrottledDisk(450)
-		d.mark = 2 << 30
+		d.threshold = 2 << 30
 		d.apply(0, 3<<10)
 		if d.entries(0) == 0 {
 			t.Error("3 MiB have closed the window on a disk with 450 MiB left")
@@ -160,7 +160,7 @@ func TestALongLogEndsTheDelayUnlessTheDiskIsFull(t *testing.T) {
 	}
 }
 
-// amplifyingCluster returns a cluster in which each entry stores 64 MiB, on disks with a mark of 1 GiB.
+// amplifyingCluster returns a cluster in which each entry stores 64 MiB, on disks with a threshold of 1 GiB.
 func amplifyingCluster(t *testing.T) (*testCluster, *disks) {
 	const storedBytes = 64 << 20
 	d := &disks{free: map[string]*atomic.Uint64{"n1": {}, "n2": {}, "n3": {}}}

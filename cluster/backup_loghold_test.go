@@ -119,13 +119,13 @@ func TestEntriesThatWereNeverCommittedAreNotHeld(t *testing.T) {
 // The gate refuses a write unless the disk has room for it and for all writes in flight. So the log hold must leave
 // room for the writes in flight too.
 func TestTheHoldGivesWayToWritesInFlight(t *testing.T) {
-	const mark, inFlight = 100 << 20, 40 << 20
+	const threshold, inFlight = 100 << 20, 40 << 20
 	c := newHoldingCluster(t, false, true)
 	holding := c.opts
 	c.opts = func(id string, o *nodeOptions) {
 		holding(id, o)
-		o.Admission.DiskLowBytes = mark
-		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark + 3*inFlight + 1<<20, 1 << 40, nil }
+		o.Admission.DiskLowBytes = threshold
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return threshold + 3*inFlight + 1<<20, 1 << 40, nil }
 	}
 	n := c.start("n1", 0)
 	for i := range 5 {

@@ -365,7 +365,7 @@ func TestALoneLeaderAcceptsWritesWhenItsDiskHasSpaceAgain(t *testing.T) {
 	c.write("after", "x")
 }
 
-// A leader looks for a successor from 1.2 times the mark on, and takes writes down to the mark.
+// A leader looks for a successor from 1.2 times the threshold on, and takes writes down to the threshold.
 func TestTheLogSaysRefusedOnlyWhenWritesAre(t *testing.T) {
 	var free atomic.Uint64
 	free.Store(1100 << 20)

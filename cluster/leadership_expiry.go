@@ -15,11 +15,11 @@ const (
 	// maxTombstoneCommands bounds the commands for tombstones in one check, because each of them lists all collections,
 	// on every replica.
 	maxTombstoneCommands = 20
-	// maxExpiredUnderPressure and maxStepsUnderPressure bound the documents and the work of one check while the storage
-	// is under pressure. A bound on the commands would starve many collections with few documents, because each needs a
-	// command of its own.
+	// maxExpiredUnderPressure and maxCostUnderPressure bound one check while the storage is under pressure: its
+	// documents, and its cost in budgets of one entry. A bound on the commands would starve many collections with few
+	// documents, because each needs a command of its own.
 	maxExpiredUnderPressure = 20_000
-	maxStepsUnderPressure   = 20
+	maxCostUnderPressure    = 20
 	// expiryPressure is the storage's pressure from which those bounds hold. It is below the pressure at which the gate
 	// begins to refuse clients' writes, so that the sweep gives way first.
 	expiryPressure = 0.4
@@ -42,9 +42,9 @@ func (l *leadership) sweep(ctx context.Context) {
 }
 
 // removeExpired deletes the documents that have expired by now. Those that expire meanwhile are left to the next check.
-// Otherwise a steady flow of them would get a command for every few documents. It proposes one command at a time, so
-// clients' writes wait for at most one. A backlog ends the check after expiryInterval, and the next check goes on with
-// it, and with what has expired since.
+// Otherwise, while documents keep expiring, it would propose many commands that each delete only a few. It proposes one
+// command at a time, so clients' writes wait for at most one. The check ends after expiryInterval, and the next check
+// continues with any backlog.
 func (l *leadership) removeExpired(ctx context.Context) {
 	earlier, _ := l.clock.timeRange()
 	// A collection refuses deletions while a cross-shard transaction locks it, which must not hold up the others.
@@ -55,8 +55,8 @@ func (l *leadership) removeExpired(ctx context.Context) {
 	tombstoneCommands := 0
 	for began := time.Now(); time.Since(began) < expiryInterval; {
 		// These commands bypass the gate, so nothing else slows them down. Some always pass, because they free space.
-		// The check ends before it asks for a command, which would cost a collection its turn.
-		share := command.Cost{Memory: spent.Memory / maxStepsUnderPressure, Work: spent.Work / maxStepsUnderPressure}
+		// Test the bounds before asking for the next command, because asking uses up a collection's turn.
+		share := command.Cost{Memory: spent.Memory / maxCostUnderPressure, Work: spent.Work / maxCostUnderPressure}
 		didMuch := documents >= maxExpiredUnderPressure || !share.FitsStep()
 		if didMuch && l.isUnderPressure() {
 			return
@@ -77,7 +77,8 @@ func (l *leadership) removeExpired(ctx context.Context) {
 			refused[collection] = true
 		case deletion.GetRemoveTombstones() != nil:
 			tombstoneCommands++
-			// Tombstones come last, and a steady flow of them too must not get a command for every few.
+			// Tombstones are removed last, so the check ends with their backlog. If it went on, it would propose another
+			// command for each few tombstones that have become due meanwhile.
 			if !result.GetMore() || tombstoneCommands == maxTombstoneCommands {
 				return
 			}

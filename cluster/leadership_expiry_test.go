@@ -107,7 +107,7 @@ func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
 	}{
 		{0, command.StepMemory, maxExpiredUnderPressure / 10, backlog},
 		{expiryPressure, 0, maxExpiredUnderPressure / 10, 10},
-		{expiryPressure, command.StepMemory, 10, maxStepsUnderPressure + 1}, // few documents, but large ones
+		{expiryPressure, command.StepMemory, 10, maxCostUnderPressure + 1}, // few documents, but large ones
 		{expiryPressure, 1000, 1, backlog},                                  // as for many small collections
 	} {
 		c := newTestCluster(t)

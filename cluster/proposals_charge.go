@@ -17,9 +17,9 @@ import (
 // leader charges each command its cost before it proposes the entry (invariant G9). It does so when the previous entry
 // is applied, because an earlier command may make a later one far more expensive.
 //
-// The commands of an entry are one step together (command.Cost.FitsStep), not counting the light ones. A larger command
-// begins an entry. If its memory exceeds a step, its caller first waits for the node's one reservation, and for room in
-// the process.
+// The commands of an entry share one budget of memory and work (command.Cost.FitsStep), not counting the light ones. A
+// command that exceeds the budget begins an entry. If it exceeds the budget's memory, its caller first waits for the
+// node's one reservation, and for room in the process.
 
 const (
 	// roomPollInterval is how often the holder of the reservation checks whether the process has room.
@@ -145,7 +145,7 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 			return refusal(err)
 		}
 	}
-	// The gate has admitted the command by its size, and would admit hundreds like it just above the mark.
+	// The gate has admitted the command by its size, and would admit hundreds like it just above the threshold.
 	if pr.needsSpace && !cost.Mandatory && cost.Stored > usualAmplification*pr.size+maxSmallBytes {
 		if err := p.gate.CheckDisk(); err != nil {
 			return refusal(err)
@@ -167,7 +167,8 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 	case outweighsItsSize && pr.shared:
 		return verdict{instruction: sendAlone}
 	case isLight(cost) && entry.Memory <= command.StepMemory:
-		// It joins a full step too, or it would wait for one step of each busy owner.
+		// A light command also joins an entry whose budget is spent. Otherwise it would wait for one entry of each busy
+		// owner.
 		return verdict{instruction: joinEntry}
 	case *entry != command.Cost{} && !together.FitsStep():
 		return verdict{instruction: deferToNextEntry}
@@ -176,7 +177,7 @@ func (p *proposals) addCost(ctx context.Context, entry *command.Cost, pr *propos
 	return verdict{instruction: joinEntry}
 }
 
-// isLight reports whether a whole entry of commands with this cost would be one step.
+// isLight reports whether a whole entry of commands with this cost would fit into the budget.
 func isLight(cost command.Cost) bool {
 	return command.Cost{Memory: maxEntryCommands * cost.Memory, Work: maxEntryCommands * cost.Work}.FitsStep()
 }

@@ -27,7 +27,7 @@ func (s *snapshots) upkeep(ctx context.Context) {
 	var freedAt time.Time
 	rest := &shrinker{snapshots: s}
 	for contract.Pause(ctx, s.upkeepInterval) && s.replica.raft.Load().State() != raft.Shutdown {
-		if disk := s.gate.Disk(); disk.Mark > 0 && disk.Left < snapshotRoom {
+		if disk := s.gate.Disk(); disk.Threshold > 0 && disk.Left < snapshotRoom {
 			continue // a flush would fill the disk and then block, and so would a new file of the log
 		}
 		var reason string
@@ -124,7 +124,8 @@ func (g *Group) truncateIfDiskLow() error {
 	if err != nil {
 		return err
 	}
-	if read.Left >= disk.Mark(read.Total) || read.Left < snapshotRoom { // without room, the flush would block the start
+	// Without room, the flush would block the start.
+	if read.Left >= disk.Threshold(read.Total) || read.Left < snapshotRoom {
 		return nil
 	}
 	s, _, err := readDiskState(g.parts, g.entries, 0)

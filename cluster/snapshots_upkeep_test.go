@@ -15,16 +15,18 @@ import (
 // A node that refuses writes never reaches the sizes that trigger a flush or a snapshot. It must free the space of its
 // memtables and its log all the same.
 func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
-	const mark = 1 << 30
-	for name, left := range map[string]uint64{"low": mark / 2, "full": mark / 8, "too low for a write": mark + 1} {
+	const threshold = 1 << 30
+	for name, left := range map[string]uint64{
+		"low": threshold / 2, "full": threshold / 8, "too low for a write": threshold + 1,
+	} {
 		t.Run(name, func(t *testing.T) {
 			var unflushed atomic.Uint64
 			refused := make(chan struct{})
 			c := newTestCluster(t)
 			c.opts = func(_ string, o *nodeOptions) {
 				o.tuning.upkeepInterval = 20 * time.Millisecond
-				o.Admission.DiskLowBytes = mark
-				o.Admission.DiskFree = func() (uint64, uint64, error) { return 2 * mark, 1 << 40, nil }
+				o.Admission.DiskLowBytes = threshold
+				o.Admission.DiskFree = func() (uint64, uint64, error) { return 2 * threshold, 1 << 40, nil }
 			}
 			c.parts = func(_ string, p *Parts) {
 				p.Unflushed = unflushed.Load
@@ -39,7 +41,7 @@ func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
 			}
 			n := c.start("n1", 0)
 			c.allReady()
-			unflushed.Store(2*mark - left)
+			unflushed.Store(2*threshold - left)
 			waitFor(t, "a write is refused", func() bool {
 				_, err := n.Propose(t.Context(), put("d", "x"))
 				return reasonOf(err) == contract.DiskLow
@@ -53,12 +55,12 @@ func TestALowDiskGetsItsSpaceBackWithoutWrites(t *testing.T) {
 
 // The log is far shorter than SnapshotBytes. But the disk would be low before it gets that long.
 func TestASnapshotIsTakenBeforeASmallDiskIsLow(t *testing.T) {
-	const mark = 1000 << 20
+	const threshold = 1000 << 20
 	c := newTestCluster(t)
 	c.opts = func(_ string, o *nodeOptions) {
 		o.SnapshotBytes = 1 << 20
-		o.Admission.DiskLowBytes = mark
-		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark/5*6 + 300<<10, 1 << 40, nil }
+		o.Admission.DiskLowBytes = threshold
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return threshold/5*6 + 300<<10, 1 << 40, nil }
 	}
 	n := c.start("n1", 0)
 	c.allReady()
@@ -86,13 +88,13 @@ func (s largeSnapshots) List() (list []*raft.SnapshotMeta, err error) {
 
 // A compaction after the last write has replaced the files that the snapshot links.
 func TestAStaleSnapshotIsReplacedBeforeAWriteIsRefused(t *testing.T) {
-	const mark = 1000 << 20
+	const threshold = 1000 << 20
 	var stale atomic.Value
 	c := newTestCluster(t)
 	c.opts = func(_ string, o *nodeOptions) {
 		o.tuning.upkeepInterval = 20 * time.Millisecond
-		o.Admission.DiskLowBytes = mark
-		o.Admission.DiskFree = func() (uint64, uint64, error) { return mark/5*6 + 40<<20, 1 << 40, nil }
+		o.Admission.DiskLowBytes = threshold
+		o.Admission.DiskFree = func() (uint64, uint64, error) { return threshold/5*6 + 40<<20, 1 << 40, nil }
 	}
 	c.parts = func(_ string, p *Parts) {
 		p.Snapshots = largeSnapshots{p.Snapshots}
@@ -115,14 +117,14 @@ func TestAStaleSnapshotIsReplacedBeforeAWriteIsRefused(t *testing.T) {
 
 // No reader needs the log, and it is far shorter than TrailingBytes.
 func TestOnlyTheDefaultTrailingLogGivesWayOnASmallDisk(t *testing.T) {
-	const mark, least = 1000 << 20, 4 << 20
+	const threshold, least = 1000 << 20, 4 << 20
 	for _, isDefault := range []bool{true, false} {
 		var free atomic.Uint64
-		free.Store(2 * mark)
+		free.Store(2 * threshold)
 		c := newTestCluster(t)
 		c.opts = func(_ string, o *nodeOptions) {
 			o.HoldForMembers = isDefault
-			o.Admission.DiskLowBytes = mark
+			o.Admission.DiskLowBytes = threshold
 			o.Admission.DiskFree = func() (uint64, uint64, error) { return free.Load(), 1 << 40, nil }
 		}
 		n := c.start("n1", 0)
@@ -135,7 +137,7 @@ func TestOnlyTheDefaultTrailingLogGivesWayOnASmallDisk(t *testing.T) {
 		if oldest := n.OldestEntry(); oldest != 1 {
 			t.Fatalf("the disk has room, and the log begins at %d", oldest)
 		}
-		free.Store(mark / 5 * 6)
+		free.Store(threshold / 5 * 6)
 		c.write("d", "y")
 		_, err = n.Snapshot(t.Context())
 		must(t, err)

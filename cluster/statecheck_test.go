@@ -275,7 +275,7 @@ func TestCheckStateComparesNow(t *testing.T) {
 	}
 	again, err := c.leader().CheckState(t.Context(), false)
 	if err != nil || again.Index < report.Index || again.Verdict != status.StateAgreed {
-		t.Errorf("without a mark: %+v, %v", again, err)
+		t.Errorf("without a new hash point: %+v, %v", again, err)
 	}
 }
 

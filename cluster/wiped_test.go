@@ -100,7 +100,7 @@ func TestAVoterThatLostItsLogButNotItsSnapshotHasNoVote(t *testing.T) {
 	c.voters("n1,n2,n3", "")
 	c.allReady()
 	if loser.identity.record().LogLost {
-		t.Error("it still has the mark of a lost log")
+		t.Error("it still records that its log was lost")
 	}
 	loser.waitTitle(t, "acknowledged")
 }

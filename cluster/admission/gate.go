@@ -46,7 +46,7 @@ type Options struct {
 	// MaxCommands bounds the writes in flight: those that were accepted and have no
 	// outcome yet. A reserve of a quarter comes on top, for owners who have few.
 	MaxCommands int
-	// DiskLowBytes is the low-water mark of the data disk. 0: diskspace.DefaultMark.
+	// DiskLowBytes is the threshold of the data disk. 0: diskspace.DefaultMark.
 	DiskLowBytes uint64
 	// DiskLowFloor is the smallest default of DiskLowBytes, unless that is more
 	// than a quarter of the disk.
@@ -276,7 +276,7 @@ func (g *Gate) refuses(
 		if !deletes && g.lowFor(size) { // deletions free space
 			return all("the data disk has %d MiB left, of which %d are needed for what is in memory: "+
 				"free space, or delete data, until it has more than %d MiB beside these; or lower --disk-low-bytes",
-				d.free>>20, (d.free-d.Left)>>20, diskspace.Healthy.Of(d.Mark)>>20)
+				d.free>>20, (d.free-d.Left)>>20, diskspace.Healthy.Of(d.Threshold)>>20)
 		}
 		if !deletes && g.scarce {
 			return all("most voters have nearly full data disks: " +
@@ -337,7 +337,7 @@ func (g *Gate) MayLead() bool {
 	g.refreshDisk()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.disk.Low && g.disk.Left >= diskspace.Healthy.Of(g.disk.Mark) &&
+	return !g.disk.Low && g.disk.Left >= diskspace.Healthy.Of(g.disk.Threshold) &&
 		time.Since(g.diskRefusedAt) > recentRefusal
 }
 

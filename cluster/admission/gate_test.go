@@ -102,7 +102,7 @@ func TestDeletionsPassOnlyThePressureOfAJam(t *testing.T) {
 	}
 }
 
-func TestAnIdleNodeWatchesADiskNearItsMark(t *testing.T) {
+func TestAnIdleNodeWatchesADiskNearItsThreshold(t *testing.T) {
 	o := defaults()
 	o.DiskLowBytes = 4000
 	g, s := newTestGate(o)
@@ -202,7 +202,7 @@ func TestWritesAreAdmittedAgainWithSomeMoreSpace(t *testing.T) {
 }
 
 // The default is a share of the disk, but at least the floor, unless the disk is small.
-func TestDefaultOfTheLowDiskMark(t *testing.T) {
+func TestDefaultOfTheLowDiskThreshold(t *testing.T) {
 	for _, row := range []struct{ floor, total, want uint64 }{
 		{0, 100 << 20, 64 << 20},
 		{0, 10 << 30, 512 << 20},
@@ -214,7 +214,7 @@ func TestDefaultOfTheLowDiskMark(t *testing.T) {
 	} {
 		o := defaults()
 		o.DiskLowFloor = row.floor
-		if got := o.Mark(row.total); got != row.want {
+		if got := o.Threshold(row.total); got != row.want {
 			t.Errorf("floor %d MiB, disk %d MiB: %d MiB, want %d", row.floor>>20, row.total>>20, got>>20, row.want>>20)
 		}
 	}
@@ -297,7 +297,7 @@ func TestWritesInFlightCountAsUsedSpace(t *testing.T) {
 	o := defaults()
 	o.DiskLowBytes = 1 << 20
 	g, s := newTestGate(o)
-	s.free = 2 << 20 // 1 MiB above the mark
+	s.free = 2 << 20 // 1 MiB above the threshold
 	g.poll(time.Now())
 	const weight = 10 << 10
 	for _, row := range []struct {
@@ -385,7 +385,7 @@ func TestRefusingNeedsNoTraffic(t *testing.T) {
 	want("full", map[contract.OverloadReason]float64{contract.QueueFull: 1})
 }
 
-// Deleting can't help a small database on a disk that others have filled, but a lower mark can.
+// Deleting can't help a small database on a disk that others have filled, but a lower threshold can.
 func TestARefusalForSpaceNamesTheSetting(t *testing.T) {
 	for name, change := range map[string]func(*Gate, *gateInputs){
 		"low":       func(_ *Gate, s *gateInputs) { s.free = 1 << 30 },

@@ -38,7 +38,7 @@ func (g *Gate) register() {
 	gauge("disk_left_bytes", "Free bytes of the data disk once everything in memory is in files.",
 		func() float64 { return float64(g.disk.Left) })
 	gauge("disk_low_bytes", "Bytes below which the data disk is low.",
-		func() float64 { return float64(g.disk.Mark) })
+		func() float64 { return float64(g.disk.Threshold) })
 	gauge("disk_full", "1 if this node takes no entries because its disk is nearly full.", func() float64 {
 		if g.disk.Full {
 			return 1
@@ -68,11 +68,11 @@ func (g *Gate) Run(ctx context.Context) {
 }
 
 // isStrained reports whether disk, memory or storage are a reason to refuse writes, which must end as soon as it can.
-// A disk near its mark counts too, because compactions go on without writes, and their room must be up to date.
+// A disk near its threshold counts too, because compactions go on without writes, and their room must be up to date.
 func (g *Gate) isStrained() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.disk.Left < diskspace.Near.Of(g.disk.Mark) || g.memoryLow || g.pressure > pressureKnee
+	return g.disk.Left < diskspace.Near.Of(g.disk.Threshold) || g.memoryLow || g.pressure > pressureKnee
 }
 
 // noteWrite must be called before a write is checked. The first write on an idle node brings the readings of disk and

@@ -250,7 +250,7 @@ func writeCertificate(file string, der []byte) error {
 	return writePEM(file, 0o644, "CERTIFICATE", der)
 }
 
-// writePEM replaces the file in one step, because a node may read it at any time.
+// writePEM replaces the file atomically, because a node may read it at any time.
 func writePEM(name string, mode fs.FileMode, kind string, der []byte) error {
 	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
 		return err

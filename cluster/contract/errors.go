@@ -124,7 +124,7 @@ const (
 	QueueFull      OverloadReason = "queue_full"      // too many writes wait for Raft
 	ApplyLag       OverloadReason = "apply_lag"       // too many committed entries wait to be applied
 	StorageStalled OverloadReason = "storage_stalled" // RocksDB is near a write stall
-	DiskLow        OverloadReason = "disk_low"        // the free space is below the low-water mark
+	DiskLow        OverloadReason = "disk_low"        // the free space is below the threshold
 	MemoryLow      OverloadReason = "memory_low"      // the memory budget is used up
 	Concurrency    OverloadReason = "concurrency"     // too many requests of this class at once
 	RateLimited    OverloadReason = "rate_limited"    // the client is over its own limit: 429

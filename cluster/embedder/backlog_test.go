@@ -305,7 +305,7 @@ func TestTheScanEndsWhenAllTextsAreFound(t *testing.T) {
 		n.timeToEmbed("a")
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.read > 2*2000+scanStep {
+		if n.read > 2*2000+scanBatch {
 			t.Errorf("%d texts were read to embed 2,000", n.read)
 		}
 	})
@@ -324,7 +324,7 @@ func TestTheBacklogIsBounded(t *testing.T) {
 		}
 	}
 	q := work.backlogs["e"]
-	if q.bytes() < maxBacklogBytes/2 || q.bytes() > maxBacklogBytes/2+scanStep*spanBytes {
+	if q.bytes() < maxBacklogBytes/2 || q.bytes() > maxBacklogBytes/2+scanBatch*spanBytes {
 		t.Errorf("the backlog has %d bytes", q.bytes())
 	}
 	cursors = work.withWork(collectionOf(texts+1), nil)

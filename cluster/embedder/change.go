@@ -155,7 +155,7 @@ func (t *term) recordBlank(cur *scanCursor, c *snippet.Collection, numbers []uin
 	t.batches.Go(func() {
 		for more := true; more && t.ctx.Err() == nil; {
 			t.mu.Lock()
-			some := slices.Clone(cur.blank[:min(len(cur.blank), scanStep)])
+			some := slices.Clone(cur.blank[:min(len(cur.blank), scanBatch)])
 			t.mu.Unlock()
 			t.recordRefused(c, some)
 			t.mu.Lock()
@@ -188,7 +188,7 @@ type switcher struct {
 func (s *switcher) run(ctx context.Context) {
 	pause := shortestProgressPause
 	for contract.Pause(ctx, pause) {
-		err := s.step(ctx)
+		err := s.advance(ctx)
 		s.note(s.waiting.Space, func(p *progress) { p.switchError = err })
 		pause = min(2*pause, longestProgressPause)
 		if time.Since(s.closedAt) < closingTime { // poll often, to switch before the attempt ends
@@ -197,9 +197,9 @@ func (s *switcher) run(ctx context.Context) {
 	}
 }
 
-// step reads the shards' progress once, and proposes the next step of the change if one is due. If step fails,
+// advance reads the shards' progress once, and proposes the next step of the change if one is due. If it fails,
 // Embedders.Progress reports the error as the reason why the switch waits.
-func (s *switcher) step(ctx context.Context) error {
+func (s *switcher) advance(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
 	shards, err := s.node.CollectionInShards(ctx, s.name)

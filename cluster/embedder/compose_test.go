@@ -61,14 +61,14 @@ func (n *upgraded) lead(model *fakeModel) uint64 {
 
 func TestALaterLeaderSkipsWhatHasNoOutdatedVectors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const texts = 20 * checkedStep
+		const texts = 20 * checkedBatch
 		n := &upgraded{memory: &memory{}, number: texts / 2}
 		n.add(0, slices.Repeat([]string{"text"}, texts)...)
 		for number := range uint64(texts) {
 			n.colls[0].vectors[number] = []byte{1}
 		}
 		n.lead(&fakeModel{fault: func(_ []string, w http.ResponseWriter) bool { return refuse(w, 503, "down") }})
-		if scanned := n.lead(&fakeModel{}); !n.replaced || scanned > texts/2+checkedStep {
+		if scanned := n.lead(&fakeModel{}); !n.replaced || scanned > texts/2+checkedBatch {
 			t.Errorf("the second leader has scanned %d texts; it has replaced the vector: %v", scanned, n.replaced)
 		}
 		third := &fakeModel{}
@@ -76,7 +76,7 @@ func TestALaterLeaderSkipsWhatHasNoOutdatedVectors(t *testing.T) {
 		if calls := len(third.times()); calls > 0 {
 			t.Errorf("the third leader has called the model %d times", calls)
 		}
-		if scanned := n.lead(&fakeModel{}); scanned > checkedStep {
+		if scanned := n.lead(&fakeModel{}); scanned > checkedBatch {
 			t.Errorf("the fourth leader has scanned %d texts", scanned)
 		}
 	})

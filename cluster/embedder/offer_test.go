@@ -56,7 +56,7 @@ func TestAModelServerIsOfferedOnlyIfAllowed(t *testing.T) {
 // Any other name could mean another model after the next restart.
 func TestAClientGetsAModelOnlyByItsWholeName(t *testing.T) {
 	e := newEmbedders(nil, map[string]Options{
-		"local":    {Model: "tuned/small" + settingsMark + "1" + weightsMark + "2", Offer: true},
+		"local":    {Model: "tuned/small" + settingsSeparator + "1" + weightsSeparator + "2", Offer: true},
 		"previous": {Model: "org/small", Offer: true},
 		"private":  {Model: "org/small"},
 		"short":    {Model: "shared", Dimensions: 2, Offer: true},

@@ -12,8 +12,8 @@ import (
 const (
 	// maxScan limits how many new texts one poll scans in all collections together, and how many old ones.
 	maxScan = 10_000
-	// scanStep is how many texts are read at a time, and minScan how many a collection may scan in any poll.
-	scanStep, minScan = 256, 16
+	// scanBatch is how many texts are read at a time, and minScan how many a collection may scan in any poll.
+	scanBatch, minScan = 256, 16
 	// recent is how many of the latest texts count as new at the first poll. Otherwise the first texts of an import
 	// would be embedded last.
 	recent = 1000
@@ -105,7 +105,7 @@ func (t *term) scan(ctx context.Context, state State, cursors []*scanCursor) (mo
 		share := uint64(max(maxScan/len(cursors), minScan))
 		q := t.backlogs[cur.embedder]
 		for end := min(cur.next+share, cur.coll.NextSnippet); cur.next < end && t.scansNew(cur); {
-			s := span{cur.next, min(cur.next+scanStep, end)}
+			s := span{cur.next, min(cur.next+scanBatch, end)}
 			texts, err := t.find(ctx, state, cur, s)
 			if err != nil {
 				return false, err
@@ -114,7 +114,7 @@ func (t *term) scan(ctx context.Context, state State, cursors []*scanCursor) (mo
 			cur.next = s.to
 		}
 		for end := cur.old - min(share, cur.old); cur.old > end && t.scansOld(cur); {
-			s := span{cur.old - min(scanStep, cur.old-end), cur.old}
+			s := span{cur.old - min(scanBatch, cur.old-end), cur.old}
 			texts, err := t.find(ctx, state, cur, s)
 			if err != nil {
 				return false, err

@@ -54,7 +54,7 @@ func TestAnOwnersTextsAreTakenInTheOrderOfWriting(t *testing.T) {
 		}
 		order = append(order, b.texts[0].Number)
 	}
-	if order[0] != there-recent || order[14] != there+400 || order[15] != there-recent-scanStep {
+	if order[0] != there-recent || order[14] != there+400 || order[15] != there-recent-scanBatch {
 		t.Errorf("the batches begin with the texts %v", order)
 	}
 }

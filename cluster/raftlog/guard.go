@@ -106,7 +106,7 @@ func (g *guard) fail(err error) {
 // stop must be called before the store is closed.
 func (g *guard) stop() { g.state.CompareAndSwap(0, guardStopped) }
 
-// watchdogTicks is into how many steps the limit is cut.
+// watchdogTicks is how many ticks of the watchdog make up the limit.
 const watchdogTicks = 10
 
 // watchdog expires when a write takes too long. It runs on a timer, which a
@@ -114,7 +114,7 @@ const watchdogTicks = 10
 // that was stopped for a while (SIGSTOP, a migrating virtual machine) comes
 // back one tick older and doesn't mistake its pause for a hung disk.
 type watchdog struct {
-	step      time.Duration
+	interval  time.Duration
 	guard     *guard
 	operation string
 	// Only tick uses ticks, and each call starts the timer for the next.
@@ -126,10 +126,10 @@ type watchdog struct {
 }
 
 func startWatchdog(g *guard, operation string) *watchdog {
-	w := &watchdog{step: g.limit / watchdogTicks, guard: g, operation: operation}
+	w := &watchdog{interval: g.limit / watchdogTicks, guard: g, operation: operation}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.timer = time.AfterFunc(w.step, w.tick)
+	w.timer = time.AfterFunc(w.interval, w.tick)
 	return w
 }
 
@@ -146,7 +146,7 @@ func (w *watchdog) tick() {
 	}
 	w.ticks = ticks
 	if ticks < watchdogTicks {
-		w.timer.Reset(w.step)
+		w.timer.Reset(w.interval)
 		w.mu.Unlock()
 		return
 	}

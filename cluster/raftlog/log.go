@@ -230,18 +230,18 @@ func (l *Log) checkOrder(entries []*raft.Log) error {
 // DeleteRange removes min to max, both included: the beginning or the end of the log.
 func (l *Log) DeleteRange(min, max uint64) error {
 	for {
-		through := l.deletionStep(min, max)
+		through := l.chunkEnd(min, max)
 		if err := l.deleteAtOnce(min, through); err != nil || through == max {
 			return err
 		}
 	}
 }
 
-// deletionStep returns the index up to which the next step deletes. A long range is deleted in steps of deleteBytes.
-func (l *Log) deletionStep(from, to uint64) uint64 {
+// chunkEnd returns the last index of the next chunk to delete. A long range is deleted in chunks of deleteBytes.
+func (l *Log) chunkEnd(from, to uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	// A range that reaches the end of the log conflicts with the leader's log. Delete it in one step, so that a crash
+	// A range that reaches the end of the log conflicts with the leader's log. Delete it at once, so that a crash
 	// can't leave a part of it.
 	if to >= l.sizes.last() {
 		return to

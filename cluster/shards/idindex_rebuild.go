@@ -113,7 +113,7 @@ func (ix *idIndex) rebuildLoop(ctx context.Context) {
 
 // checkOpen returns an error if one of the shards is closed or doesn't respond.
 func (ix *idIndex) checkOpen(ctx context.Context, shards []string) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	for _, shard := range shards {
 		at, err := ix.reads.fetchPosition(ctx, shard, "", contract.Linearizable)

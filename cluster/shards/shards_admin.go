@@ -73,9 +73,9 @@ func (s *Shards) Clusters() map[string]string {
 // AwaitsRestore reports whether all shards are being restored, and one of them is still missing.
 func (s *Shards) AwaitsRestore() bool { return awaitsRestore(s.catalog.current()) }
 
-// Mark appends a no-op to the log of this node's shard, and returns its result with the entry's timestamp. No later
-// entry has an earlier timestamp, in this shard or in any shard that learns of the entry.
-func (s *Shards) Mark(ctx context.Context) (*command.Result, error) {
+// AppendNoop appends a no-op to the log of this node's shard, and returns its result with the entry's timestamp. No
+// later entry has an earlier timestamp, in this shard or in any shard that learns of the entry.
+func (s *Shards) AppendNoop(ctx context.Context) (*command.Result, error) {
 	return s.client.proposeTo(ctx, s.o.Name, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{}}})
 }

@@ -37,9 +37,9 @@ import (
 // transitions.
 
 const (
-	// stepTimeout bounds a command that no client waits for, such as Finish or Forget. resolveOrphansLoop completes a
-	// transaction whose step has timed out.
-	stepTimeout = 5 * time.Second
+	// commandTimeout bounds a command that no client waits for, such as Finish or Forget. resolveOrphansLoop completes
+	// a transaction whose command has timed out.
+	commandTimeout = 5 * time.Second
 	// finishWait is how long the response to the client waits for the participants to finish. Without the wait, the
 	// client's next request could run into the locks of its own transaction.
 	finishWait = time.Second
@@ -118,7 +118,7 @@ func (tx *transactions) runTxn(
 	}
 	done := make(chan outcome, 1)
 	tx.run(func(stopping context.Context) {
-		ctx, cancel := context.WithDeadline(stopping, deadline.Add(stepTimeout))
+		ctx, cancel := context.WithDeadline(stopping, deadline.Add(commandTimeout))
 		defer cancel()
 		mayCommit := func() bool { return claimed.CompareAndSwap(false, true) }
 		r, err := tx.coordinate(ctx, w, c, mutations, shardOfOp, clientOps, mayCommit, abandoned)
@@ -412,7 +412,7 @@ func (tx *transactions) completeTxn(ctx context.Context, t *txn, commitIndex uin
 func (tx *transactions) finishParts(
 	ctx context.Context, t *txn, commitIndex uint64,
 ) (after []*command.Position, err error) {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	after = make([]*command.Position, len(t.participants))
 	errs := make([]error, len(t.participants))
@@ -434,7 +434,7 @@ func (tx *transactions) finishParts(
 // at the positions in after. The shard keeps these positions, so that readers can still detect a view of a participant
 // that lacks the transaction: see laggingShards.
 func (tx *transactions) forget(ctx context.Context, t *txn, after []*command.Position) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	_, err := tx.client.proposeTo(ctx, t.commitShard, contract.Write{Authenticated: true},
 		&command.Command{Op: &command.Command_Forget{Forget: &command.Forget{Ids: []string{t.id}, After: after}}})

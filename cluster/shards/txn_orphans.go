@@ -139,7 +139,7 @@ func (tx *transactions) awaitNoCommitRecords(ctx context.Context) bool {
 
 // resolvePart resolves an orphaned part that is prepared in this shard, and applies or discards it.
 func (tx *transactions) resolvePart(ctx context.Context, p command.TxnPart) error {
-	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	commitIndex, err := tx.resolve(ctx, p.CommitShard, p.ID)
 	if err != nil {

@@ -25,20 +25,19 @@ const (
 	urgentEvery = time.Second
 	// askTimeout bounds how long the members may take to answer.
 	askTimeout = 700 * time.Millisecond
-	// markWait is how long Compare waits until all nodes have a new mark, markPoll how often it
-	// asks them.
-	markWait = 3 * time.Second
-	markPoll = 50 * time.Millisecond
+	// pointWait is how long Compare waits until all nodes have a new hash point, and pointPoll how often it asks them.
+	pointWait = 3 * time.Second
+	pointPoll = 50 * time.Millisecond
 )
 
 // Group is what a Check needs of the Raft group.
 type Group interface {
 	// Members are all members, this node included; nil while Raft doesn't run.
 	Members() []contract.Member
-	// FetchMarks asks another member for its Marks.
-	FetchMarks(ctx context.Context, m contract.Member) (*Marks, error)
-	// MarkState makes all nodes store a mark, and returns its index.
-	MarkState(ctx context.Context) (index uint64, err error)
+	// FetchHashes asks another member for its Hashes.
+	FetchHashes(ctx context.Context, m contract.Member) (*Hashes, error)
+	// AddHashPoint makes all nodes store a hash point, and returns its index.
+	AddHashPoint(ctx context.Context) (index uint64, err error)
 	// Diverged stores the divergence on disk.
 	Diverged(*Divergence) error
 	// StandBack gives the leadership away. It is called at every check while this node has
@@ -46,17 +45,17 @@ type Group interface {
 	StandBack(ctx context.Context)
 }
 
-// Marks are what a node tells the others about its state.
-type Marks struct {
+// Hashes are what a node tells the others about its state.
+type Hashes struct {
 	// Scheme is the version of the hash function.
 	Scheme int              `json:"scheme"`
 	Now    status.HashPoint `json:"now"`
-	// Points are the newest marks, by index.
+	// Points are the newest hash points, by index.
 	Points   []status.HashPoint `json:"points"`
 	Diverged string             `json:"diverged,omitempty"`
 }
 
-func (m *Marks) at(index uint64) (status.HashPoint, bool) {
+func (m *Hashes) at(index uint64) (status.HashPoint, bool) {
 	i, found := slices.BinarySearchFunc(m.Points, index, func(p status.HashPoint, index uint64) int {
 		return cmp.Compare(p.Index, index)
 	})
@@ -119,7 +118,7 @@ type Check struct {
 
 	mu       sync.Mutex // guards what follows; a leaf
 	settled  uint64     // newest index at which this node agreed with a majority
-	compared uint64     // how many marks were compared
+	compared uint64     // how many hash points were compared
 	disputed uint64     // newest disputed index, 0 if there is none now
 	others   []string   // other members that differ from a majority
 	logged   string     // what logChange logged last
@@ -178,9 +177,9 @@ func (c *Check) Diverged() error {
 	return nil
 }
 
-// Marks returns this node's answer to the others.
-func (c *Check) Marks() *Marks {
-	m := &Marks{}
+// Hashes returns this node's answer to the others.
+func (c *Check) Hashes() *Hashes {
+	m := &Hashes{}
 	m.Scheme, m.Now, m.Points = c.o.Hash()
 	if d := c.diverged.Load(); d != nil {
 		m.Diverged = d.String()
@@ -210,7 +209,7 @@ func (c *Check) Run(ctx context.Context) {
 	}
 }
 
-// compare compares every mark of this node that is not settled yet.
+// compare compares every hash point of this node that is not settled yet.
 func (c *Check) compare(ctx context.Context) (isDisputed bool) {
 	answers := c.ask(ctx)
 	if len(answers) < 2 {
@@ -221,7 +220,7 @@ func (c *Check) compare(ctx context.Context) (isDisputed bool) {
 	c.mu.Unlock()
 	var disputed, compared uint64
 	var others []string
-	for _, p := range answers[0].marks.Points {
+	for _, p := range answers[0].hashes.Points {
 		if p.Index <= settled {
 			continue
 		}
@@ -323,7 +322,7 @@ func (c *Check) diverge(d *Divergence) {
 // answer is what one member answered.
 type answer struct {
 	member contract.Member
-	marks  *Marks
+	hashes *Hashes
 	err    error
 }
 
@@ -333,8 +332,8 @@ var errScheme = errors.New("it runs a release that computes the hash in another 
 func (c *Check) ask(ctx context.Context) []answer {
 	ctx, cancel := poll.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	own := c.Marks()
-	answers := []answer{{marks: own}}
+	own := c.Hashes()
+	answers := []answer{{hashes: own}}
 	for _, m := range c.group.Members() {
 		if m.ID == c.o.NodeID {
 			answers[0].member = m
@@ -349,8 +348,8 @@ func (c *Check) ask(ctx context.Context) []answer {
 	for i := range answers[1:] {
 		a := &answers[i+1]
 		wg.Go(func() {
-			a.marks, a.err = c.group.FetchMarks(ctx, a.member)
-			if a.err == nil && a.marks.Scheme != own.Scheme {
+			a.hashes, a.err = c.group.FetchHashes(ctx, a.member)
+			if a.err == nil && a.hashes.Scheme != own.Scheme {
 				a.err = errScheme
 			}
 		})
@@ -373,7 +372,7 @@ func judge(
 		if a.err != nil {
 			continue
 		}
-		if p, ok := a.marks.at(index); ok {
+		if p, ok := a.hashes.at(index); ok {
 			states[p] = true
 			if a.member.Voter {
 				votes[p]++
@@ -390,7 +389,7 @@ func judge(
 		if a.err != nil {
 			continue
 		}
-		p, ok := a.marks.at(index)
+		p, ok := a.hashes.at(index)
 		verdict := status.StateUnchecked
 		switch {
 		case !ok:
@@ -406,17 +405,17 @@ func judge(
 	return verdicts, majority
 }
 
-// Compare compares the states of all members at the newest mark that all of them have. With
-// mark, all nodes first store a new one, if there is a leader.
-func (c *Check) Compare(ctx context.Context, mark bool) *status.Consistency {
-	if !mark {
+// Compare compares the states of all members at the newest hash point that all of them have. With
+// fresh, all nodes first store a new one, if there is a leader.
+func (c *Check) Compare(ctx context.Context, fresh bool) *status.Consistency {
+	if !fresh {
 		return c.report(c.ask(ctx))
 	}
-	// This context does not bound the RPCs below: if the mark used up its time, all other members would seem
+	// This context does not bound the RPCs below: if the wait used up its time, all other members would seem
 	// unreachable.
-	marked, cancel := context.WithTimeout(ctx, markWait)
+	waiting, cancel := context.WithTimeout(ctx, pointWait)
 	defer cancel()
-	want, err := c.group.MarkState(marked)
+	want, err := c.group.AddHashPoint(waiting)
 	if err != nil {
 		c.log.Debug("no mark for a check of the state", "error", err)
 		return c.report(c.ask(ctx))
@@ -427,14 +426,14 @@ func (c *Check) Compare(ctx context.Context, mark bool) *status.Consistency {
 			return c.report(answers)
 		}
 		select {
-		case <-marked.Done():
+		case <-waiting.Done():
 			return c.report(answers)
-		case <-time.After(markPoll):
+		case <-time.After(pointPoll):
 		}
 	}
 }
 
-// newestCommon returns the newest index at which all members that answered have a mark.
+// newestCommon returns the newest index at which all members that answered have a hash point.
 func newestCommon(answers []answer) uint64 {
 	count, nodes := map[uint64]int{}, 0
 	for _, a := range answers {
@@ -442,7 +441,7 @@ func newestCommon(answers []answer) uint64 {
 			continue
 		}
 		nodes++
-		for _, p := range a.marks.Points {
+		for _, p := range a.hashes.Points {
 			count[p.Index]++
 		}
 	}
@@ -472,12 +471,12 @@ func (c *Check) report(answers []answer) *status.Consistency {
 		if a.err != nil {
 			s.Error = a.err.Error()
 		} else {
-			s.AppliedIndex = a.marks.Now.Index
-			if at, ok := a.marks.at(report.Index); ok {
+			s.AppliedIndex = a.hashes.Now.Index
+			if at, ok := a.hashes.at(report.Index); ok {
 				s.At = &at
 			}
 			s.Verdict = verdicts[s.ID]
-			s.Diverged = a.marks.Diverged
+			s.Diverged = a.hashes.Diverged
 		}
 		// A node that has stopped stays stopped, even if its state became right again.
 		if s.Diverged != "" {
@@ -495,10 +494,10 @@ func (c *Check) report(answers []answer) *status.Consistency {
 
 // Status returns what the node's status says about its state.
 func (c *Check) Status() status.StateStatus {
-	marks := c.Marks()
-	s := status.StateStatus{Hash: marks.Now, Verdict: status.StateUnchecked, Diverged: marks.Diverged}
-	if n := len(marks.Points); n > 0 {
-		s.Point = &marks.Points[n-1]
+	hashes := c.Hashes()
+	s := status.StateStatus{Hash: hashes.Now, Verdict: status.StateUnchecked, Diverged: hashes.Diverged}
+	if n := len(hashes.Points); n > 0 {
+		s.Point = &hashes.Points[n-1]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -56,13 +56,13 @@ func TestJudge(t *testing.T) {
 		for f := range strings.FieldsSeq(row.nodes) {
 			id, hash, _ := strings.Cut(f, "=")
 			a := answer{member: contract.Member{ID: id, Voter: !strings.HasPrefix(id, "L")}}
-			a.marks = &Marks{Points: []status.HashPoint{{Index: 5, Term: 1, Hash: "old"}}}
+			a.hashes = &Hashes{Points: []status.HashPoint{{Index: 5, Term: 1, Hash: "old"}}}
 			switch hash {
 			case "?":
 				a.err = errors.New("no answer")
 			case "-":
 			default:
-				a.marks.Points = append(a.marks.Points, status.HashPoint{Index: 7, Term: 2, Hash: hash})
+				a.hashes.Points = append(a.hashes.Points, status.HashPoint{Index: 7, Term: 2, Hash: hash})
 			}
 			answers = append(answers, a)
 		}
@@ -72,8 +72,8 @@ func TestJudge(t *testing.T) {
 	}
 	var answers []answer
 	for id, term := range map[string]uint64{"A": 2, "B": 2, "C": 3} {
-		marks := &Marks{Points: []status.HashPoint{{Index: 7, Term: term, Hash: "x"}}}
-		answers = append(answers, answer{member: contract.Member{ID: id, Voter: true}, marks: marks})
+		hashes := &Hashes{Points: []status.HashPoint{{Index: 7, Term: term, Hash: "x"}}}
+		answers = append(answers, answer{member: contract.Member{ID: id, Voter: true}, hashes: hashes})
 	}
 	if got, _ := judge(7, answers); got["C"] != status.StateDiverged {
 		t.Errorf("an entry of another term: %v", got)

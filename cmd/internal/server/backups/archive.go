@@ -10,27 +10,27 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// maxMarks limits the marks in memory. Each round of the schedule adds one, so by default this is enough for about a
-// day.
-const maxMarks = 10_000
+// maxTimePoints limits the time points in memory. Each round of the schedule adds one, so by default this is enough for
+// about a day.
+const maxTimePoints = 10_000
 
-// mark records that the log up to index contains every write that was acknowledged before the time clock.
-type mark struct {
+// timePoint records that the log up to index contains every write that was acknowledged before the time clock.
+type timePoint struct {
 	index uint64
 	clock time.Time
 }
 
-// addMark catches up with the leader, records a mark for the applied index, and returns that index. If this node can't
-// catch up, addMark records nothing, and returns the applied index with an error.
+// addTimePoint catches up with the leader, records a time point for the applied index, and returns that index. If this
+// node can't catch up, it records nothing, and returns the applied index with an error.
 //
-// Marks are also recorded while the store is unreachable. When the backlog is archived later, they date its segments,
-// so the earlier points in time can be restored before the whole backlog is stored. A restart loses the marks, which
-// only delays such a restore.
-func (s *scheduler) addMark(ctx context.Context) (applied uint64, err error) {
+// Time points are also recorded while the store is unreachable. When the backlog is archived later, they date its
+// segments, so the earlier ones can be restored before the whole backlog is stored. A restart loses them, which only
+// delays such a restore.
+func (s *scheduler) addTimePoint(ctx context.Context) (applied uint64, err error) {
 	clock, err := s.appliedUntil(ctx)
 	applied, _ = s.tasks.fsm.Applied()
 	if err == nil {
-		s.marks = append(s.marks[:min(len(s.marks), maxMarks)], mark{applied, clock})
+		s.points = append(s.points[:min(len(s.points), maxTimePoints)], timePoint{applied, clock})
 	}
 	return applied, err
 }
@@ -38,11 +38,11 @@ func (s *scheduler) addMark(ctx context.Context) (applied uint64, err error) {
 // completeUntil returns the time up to which the archive will have every acknowledged write, once the entries up to
 // index are stored. last is the part with which the archive ends now.
 func (s *scheduler) completeUntil(last backup.Part, index uint64) time.Time {
-	s.marks = slices.DeleteFunc(s.marks, func(m mark) bool { return m.index <= last.Last })
+	s.points = slices.DeleteFunc(s.points, func(p timePoint) bool { return p.index <= last.Last })
 	clock := last.Clock
-	for _, m := range s.marks {
-		if m.index <= index {
-			clock = m.clock
+	for _, p := range s.points {
+		if p.index <= index {
+			clock = p.clock
 		}
 	}
 	return clock

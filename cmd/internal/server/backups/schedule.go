@@ -89,8 +89,8 @@ type scheduler struct {
 	archived []backup.Part
 	// knownBackup is what the members knew of the newest usable backup just before this round listed the store.
 	knownBackup knownBackup
-	// marks has the marks for the entries that aren't archived yet, oldest first.
-	marks []mark
+	// points has the time points for the entries that aren't archived yet, oldest first.
+	points []timePoint
 	// ahead maps each term of the log that isn't archived yet to how many milliseconds its leader's clock was ahead of
 	// the cluster's.
 	ahead  map[uint64]int64
@@ -166,9 +166,9 @@ func (s *scheduler) round() error {
 		return err
 	}
 	s.recordLeaderClock(status)
-	// addMark fails if this node may lack acknowledged writes, for example without a leader. The node then still
+	// addTimePoint fails if this node may lack acknowledged writes, for example without a leader. The node then still
 	// archives the entries that it has, but doesn't advance the time up to which the archive counts as complete.
-	applied, _ := s.addMark(ctx)
+	applied, _ := s.addTimePoint(ctx)
 	cluster := s.tasks.fsm.ClusterID()
 	backups, err := s.readStore(ctx, cluster)
 	if err != nil {

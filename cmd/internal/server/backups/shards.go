@@ -76,20 +76,20 @@ func (s *scheduler) awaitsShards() bool {
 }
 
 // appliedUntilInLog is appliedUntil for a cluster of several shards, where the log's own timestamps count. It writes a
-// marker to the log and waits for it, so this node has every entry that is dated at or before the returned time.
+// no-op to the log and waits for it, so this node has every entry that is dated at or before the returned time.
 func (b *Runner) appliedUntilInLog(ctx context.Context, ahead map[uint64]int64) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
 	defer cancel()
-	mark, err := b.shards.Mark(ctx)
+	noop, err := b.shards.AppendNoop(ctx)
 	if err == nil {
-		err = b.fsm.WaitApplied(ctx, mark.GetIndex())
+		err = b.fsm.WaitApplied(ctx, noop.GetIndex())
 	}
-	if mark.GetMs() == 0 { // the shard's state still has no other shards, so the result has no timestamp
+	if noop.GetMs() == 0 { // the shard's state still has no other shards, so the result has no timestamp
 		return b.now(), errors.Join(err, b.catchUp(ctx))
 	}
-	// Later entries may have the marker's timestamp too, so only the millisecond before it is complete. Subtracting
+	// Later entries may have the no-op's timestamp too, so only the millisecond before it is complete. Subtracting
 	// the leader's offset converts that to the cluster's clock.
-	return time.UnixMilli(mark.GetMs() - 1 - ahead[mark.GetTerm()]), err
+	return time.UnixMilli(noop.GetMs() - 1 - ahead[noop.GetTerm()]), err
 }
 
 // archiveNow archives the log from this shard's newest backup up to now. It runs in every shard after all of them
@@ -123,10 +123,10 @@ func (b *Runner) archiveNow(
 	if len(s.archived) == 0 { // start with the entry after the backup's last
 		s.archived = []backup.Part{{Last: newest.Index, Clock: newest.Taken}}
 	}
-	applied, err := s.addMark(ctx)
-	// Try once more, because the marker that addMark writes to the log can be lost in a change of leader.
+	applied, err := s.addTimePoint(ctx)
+	// Try once more, because the no-op that addTimePoint writes to the log can be lost in a change of leader.
 	if err != nil {
-		applied, err = s.addMark(ctx)
+		applied, err = s.addTimePoint(ctx)
 	}
 	if err != nil {
 		return nil, b.behindError(err)

@@ -114,10 +114,10 @@ type Governor struct {
 	// mu is held while memory is freed, and guards the rest.
 	mu     sync.Mutex
 	budget Budget
-	// freed has one element for each stepDown that is in effect: the bytes that the step has freed. Its length is
+	// freed has one element for each shrinkOneLevel that is in effect: the bytes that it has freed. Its length is
 	// therefore the current index into levels.
 	freed []int64
-	// shrunk is the time of the last stepDown, and flushed is when the memtables were last flushed.
+	// shrunk is the time of the last shrinkOneLevel, and flushed is when the memtables were last flushed.
 	shrunk, flushed time.Time
 	// nextCollection is the earliest time for the next forced garbage collection. It doesn't apply while caches are
 	// being shrunk.

@@ -61,7 +61,7 @@ func (g *Governor) MakeRoom(bytes int64) bool {
 	}
 	g.shrinkCaches(bytes)
 	for g.mustDropIndexes(bytes) {
-		g.stepDown()
+		g.shrinkOneLevel()
 	}
 	return g.fits(bytes, gatePercent)
 }
@@ -133,7 +133,7 @@ func (g *Governor) fits(bytes, watermark int64) bool {
 // enough, it flushes the memtables.
 func (g *Governor) shrinkCaches(bytes int64) {
 	for len(g.freed) < noCaches && !g.fits(bytes, lowPercent) {
-		g.stepDown()
+		g.shrinkOneLevel()
 	}
 	// RocksDB enforces the memtables' limit only during a write. So flush them here, because memory must be freed on an
 	// idle node too (invariant M1).
@@ -159,8 +159,8 @@ func (g *Governor) mustDropIndexes(bytes int64) bool {
 	return !g.fits(0, gatePercent) || g.fits(bytes-g.store.MemoryUse().Caches, gatePercent)
 }
 
-// stepDown shrinks the caches or indexes to the next entry of levels, and records how much that has freed.
-func (g *Governor) stepDown() {
+// shrinkOneLevel shrinks the caches or indexes to the next entry of levels, and records how much that has freed.
+func (g *Governor) shrinkOneLevel() {
 	if len(g.freed) == 0 {
 		g.log.Info("shrinking the caches, because memory is short", "used", inMiB(g.used()), "limit", inMiB(g.limit))
 	}
@@ -229,15 +229,15 @@ func (g *Governor) review() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.freed) > 0 && time.Since(g.shrunk) >= reviewInterval {
-		g.stepUp()
+		g.restoreLevels()
 	}
 	g.warnOfShortage()
 }
 
-// stepUp undoes the calls of stepDown, latest first, as long as there is room for the bytes that each has freed. To
-// avoid oscillation, the process must stay below a lower watermark than the one that triggers the step. For example,
-// indexes are dropped above gatePercent, and come back only if they fit below highPercent.
-func (g *Governor) stepUp() {
+// restoreLevels undoes the calls of shrinkOneLevel, latest first, as long as there is room for the bytes that each has
+// freed. To avoid oscillation, the process must stay below a lower watermark than the one that triggers the shrinking.
+// For example, indexes are dropped above gatePercent, and come back only if they fit below highPercent.
+func (g *Governor) restoreLevels() {
 	g.collect()
 	used := g.used()
 	for level := len(g.freed); level > 0; level-- {

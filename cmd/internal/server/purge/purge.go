@@ -62,7 +62,7 @@ type Runner struct {
 	wait   sync.WaitGroup
 	jobs   *jobs.Table[request, jobState]
 
-	mu     sync.Mutex // guards what follows, and makes finding and starting a job one step
+	mu     sync.Mutex // guards what follows, and makes finding and starting a job atomic
 	closed bool
 	newest wire.Purge // the latest purge that this node has coordinated
 }
