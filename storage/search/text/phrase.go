@@ -40,9 +40,16 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 		if err := s.ctx.Err(); err != nil {
 			return nil, err
 		}
-		inTitle := s.Title != nil && p.Count >= titleBoost // necessary for a match in the title
+		var title string
+		var inTitle uint32
+		if s.Title != nil && p.Count >= titleBoost { // necessary for a match in the title
+			if title, err = s.Title(p.Number); err != nil {
+				return nil, err
+			}
+			inTitle = pattern.count(s.Analyzer, title)
+		}
 		// A signature covers only the text's whole words, so it can't rule out a match in the title, or a prefix.
-		if s.Signatures != nil && !inTitle && !c.Prefix {
+		if s.Signatures != nil && inTitle == 0 && !c.Prefix {
 			if signatures := s.Signatures(p.Number); signatures != nil && signatures.lacks(p.Number, signature) {
 				continue
 			}
@@ -51,19 +58,7 @@ func (s *search) phrase(c Clause) ([]Posting, error) {
 		if err != nil {
 			return nil, err
 		}
-		count := pattern.count(s.Analyzer, content)
-		if inTitle {
-			title, err := s.Title(p.Number)
-			if err != nil {
-				return nil, err
-			}
-			// The phrase counts in the title as a token does in AppendTokens.
-			times := uint32(titleBoost)
-			if beginsWith(content, title) {
-				times--
-			}
-			count += times * pattern.count(s.Analyzer, title)
-		}
+		count := pattern.count(s.Analyzer, content) + inTitle*boostOf(title, content)
 		if count > 0 {
 			p.Count = count
 			found = append(found, p)

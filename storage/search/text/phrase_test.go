@@ -102,3 +102,40 @@ func TestAPhraseIsCounted(t *testing.T) {
 		}
 	}
 }
+
+// Frequent terms may come from the title, which a signature doesn't cover. The text is read only if the title does have
+// the phrase, or the signature allows it.
+func TestASignatureSparesTextsWithFrequentTerms(t *testing.T) {
+	a, err := New(Standard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	snippets := []struct{ title, text string }{
+		{"", "two two one one"},
+		{"two, one", "nothing"},
+		{"one two", "nothing"},
+		{"One two", "# One two\nand then some more words with one two and others behind them"},
+		{"", "one two one two"},
+	}
+	d := NewDelta(0)
+	var signatures PhraseSignatures
+	for i, s := range snippets {
+		_, tokens := a.AppendTokens(nil, s.title, s.text)
+		d.Add(uint64(i), 1, tokens)
+		signatures.Add(uint64(i), tokens)
+	}
+	var read []uint64
+	s := &search{Index: &Index{Analyzer: a, Tombstones: NewTombstones(), Parts: []Part{whole(d)},
+		Signatures: func(uint64) *PhraseSignatures { return &signatures },
+		Title:      func(i uint64) (string, error) { return snippets[i].title, nil },
+		Text: func(i uint64) (string, error) {
+			read = append(read, i)
+			return snippets[i].text, nil
+		},
+	}, ctx: t.Context()}
+	found, err := s.phrase(Clause{Terms: []string{"one", "two"}})
+	want := []Posting{{2, 2, 1}, {3, 3, 14}, {4, 2, 4}}
+	if err != nil || !slices.Equal(found, want) || !slices.Equal(read, []uint64{2, 3, 4}) {
+		t.Errorf("found %v, want %v; read %v, %v", found, want, read, err)
+	}
+}

@@ -26,12 +26,15 @@ const padding = 16
 // titleBoost is how much a token of the title adds to the term frequency in each snippet of the document.
 const titleBoost = 2
 
-// beginsWith reports whether a text begins with its title, perhaps as a Markdown heading. The title's boost is then one
-// less, because the text already contains the title once.
-func beginsWith(s, title string) bool {
+// boostOf returns the boost of a title in a text. It is one less if the text begins with the title, perhaps as a
+// Markdown heading, because the text then already contains it once.
+func boostOf(title, s string) uint32 {
 	rest, found := strings.CutPrefix(strings.TrimLeft(s, "#* \n"), title)
 	endsWord := rest == "" || ascii[rest[0]] == 0
-	return found && endsWord
+	if title != "" && found && endsWord {
+		return titleBoost - 1
+	}
+	return titleBoost
 }
 
 // AppendTokens tokenizes s, using b as the buffer. It returns the extended buffer, and the tokens of s and of its
@@ -41,10 +44,7 @@ func (a *Analyzer) AppendTokens(b []byte, title, s string) ([]byte, Tokens) {
 		a.title = strings.Clone(title)
 		a.titleTokens, _ = a.appendTokens(nil, title)
 	}
-	tokens := Tokens{title: a.titleTokens, titleBoost: titleBoost}
-	if title != "" && beginsWith(s, title) {
-		tokens.titleBoost--
-	}
+	tokens := Tokens{title: a.titleTokens, titleBoost: boostOf(title, s)}
 	from := len(b)
 	if a.name != None {
 		for _, term := range language.TurnTerms(s) {
