@@ -541,7 +541,7 @@ func (c columns) records() (out []record) {
 	return out
 }
 
-// jsonValue converts JSON to a field value. Numbers stay as they are written.
+// jsonValue converts valid JSON to a field value. Numbers stay as they are written.
 func jsonValue(raw jsontext.Value) value {
 	raw = bytes.TrimSpace(raw)
 	switch raw.Kind() {
@@ -558,6 +558,10 @@ func jsonValue(raw jsontext.Value) value {
 		return value{json: jsontext.Value("null"), empty: true}
 	case '{', '[':
 		raw = raw.Clone()
+		if bytes.IndexByte(raw, '"') < 0 {
+			// Without strings, as in a vector, the canonical form only lacks the white space, so nothing is parsed.
+			return value{json: slices.DeleteFunc(raw, func(c byte) bool { return c <= ' ' })}
+		}
 		if raw.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)) == nil {
 			raw = norm.NFC.Bytes(raw)
 		}

@@ -279,7 +279,7 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 		}
 		for _, list := range listsIn(v) {
 			var floats wire.Floats
-			if json.Unmarshal(list, &floats) == nil && len(floats) > 1 {
+			if floats.UnmarshalJSON(list) == nil && len(floats) > 1 { // json.Unmarshal would validate the list again
 				found = append(found, name)
 				vector = floats
 			}
