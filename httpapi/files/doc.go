@@ -57,6 +57,7 @@
 //	split                   texts into snippets
 //	markup                  the notation that all readers write
 //	limit, report, textenc  what a file may cost; what is left out; encodings and line ends
+//	lazy                    regular expressions that are compiled on first use
 //
 // Most tests of the formats are in this package, because they check the documents that a file becomes.
 package files

@@ -8,6 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/tabular"
 )
 
@@ -65,7 +66,7 @@ var (
 		regexp.MustCompile(`^\S+(@|://)\S+$`), regexp.MustCompile(`^\S*\d\S*$`),
 	}
 	// missingValue matches what people write where a number or date is missing.
-	missingValue = regexp.MustCompile(`(?i)^(\PL*|n/?a|nan|null|none|unknown|tb[acd])$`)
+	missingValue = lazy.Regexp(`(?i)^(\PL*|n/?a|nan|null|none|unknown|tb[acd])$`)
 )
 
 // valueShape returns the index of the first of valueShapes that a cell has, or -1 for words.
@@ -99,7 +100,7 @@ func headerVote(cell string, values []string) int {
 		// The cell has the same shape as the values below it, so the row is probably data. This vote counts double, to
 		// outweigh a column of sentences whose first cell, such as "Notes", only looks like a header.
 		return -2
-	case shape >= 0, missingValue.MatchString(cell):
+	case shape >= 0, missingValue().MatchString(cell):
 		return 0
 	case slices.Contains(columnWords, normalizeName(cell)), slices.Contains(lowerColumnWords, cell):
 		return 1

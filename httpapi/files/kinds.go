@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/parquet"
 )
 
@@ -41,7 +42,7 @@ var kinds = []kind{
 	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true, version: 3,
 		begins: func(_ *input, head []byte) bool { return beginsHTML.Match(head) }},
 	{name: "mail", extensions: []string{".eml", ".mbox", ".mbx"}, read: readMail,
-		begins: func(_ *input, head []byte) bool { return beginsMail.Match(head) }},
+		begins: func(_ *input, head []byte) bool { return beginsMail().Match(head) }},
 	{name: "markdown", extensions: []string{".md", ".markdown", ".mdown", ".mdx"}, read: readMarkdown, whole: true,
 		begins: func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }, version: 1},
 	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
@@ -67,7 +68,7 @@ var (
 	changelog = regexp.MustCompile(`(?i)^(change[_-]?log|changes|news|history|releases|release[_-]?notes)` +
 		`([._-](debian|old|upstream|v?\d[\d.x-]*))*$`)
 	// beginsMail matches an mbox "From " line, or a mail header followed by a second header that is specific to mail.
-	beginsMail = regexp.MustCompile(`(?m)\A(?:From \S+.* \d\d:\d\d|(?i:return-path|received|delivered-to|from|to|` +
+	beginsMail = lazy.Regexp(`(?m)\A(?:From \S+.* \d\d:\d\d|(?i:return-path|received|delivered-to|from|to|` +
 		`subject|date|message-id|mime-version|x-[\w-]+): [^\n]*\n(?s:.{0,900}?)` +
 		`^(?i:message-id|mime-version|received|subject|from):)`)
 )
@@ -178,7 +179,7 @@ func (in *input) detectKind(head []byte, single bool) (found *kind, why error) {
 		return kindOfName(in.path), nil
 	}
 	if !single {
-		if beginsMail.Match(text) {
+		if beginsMail().Match(text) {
 			return kindNamed("mail"), nil
 		}
 		if isChangelog {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // An unknown argument is usually ignored. But a call that destroys text is refused if the argument may have been meant
@@ -13,7 +14,7 @@ import (
 // limit, a dry run, ids, an owner, a filter, a time, or a write mode such as append.
 var (
 	// restrictingStem matches anywhere in a name, so it also works on names without separators, such as "dryrun".
-	restrictingStem = anyOf(
+	restrictingStem = regexp.MustCompile(anyOf(
 		"limit ^max count offset cursor keep retain retention skip amount quantity sample preserv protect",
 		"dry preview simulat pretend whatif noop only rehears",
 		"uuid ids$ identifier prefix except exclu includ without",
@@ -22,7 +23,7 @@ var (
 		"before after since until created updated modified older newer oldest newest latest expir cutoff timestamp",
 		"earlier later between within recent stale",
 		"append prepend merge patch insert concat extend partial exist absent archiv trash passage snippet",
-	)
+	))
 	// These match only as whole words, because they also occur inside harmless words, such as "id" in "provider".
 	wholeWords = anyOf(
 		"n k max min top first last take most size cap num number page",
@@ -36,8 +37,11 @@ var (
 	)
 	// fillers are harmless alone, but may be joined to one of wholeWords without a separator, as "batch" is in
 	// "batchsize".
-	fillers         = anyOf("is per up prior ago run mode batch list row item record session memory")
-	restrictingWord = regexp.MustCompile(fmt.Sprintf("^(%[1]s)*(%[2]s)s?((%[2]s|%[1]s)s?)*$", fillers, wholeWords))
+	fillers = anyOf("is per up prior ago run mode batch list row item record session memory")
+	// restrictingWord is large, so it isn't compiled at each start of snipctl.
+	restrictingWord = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(fmt.Sprintf("^(%[1]s)*(%[2]s)s?((%[2]s|%[1]s)s?)*$", fillers, wholeWords))
+	})
 	// aboutRequest matches names that have a restricting word, but describe the request and not its memories.
 	aboutRequest = regexp.MustCompile(
 		`^((request|trace|span|correlation)id|idempotencykey|useragent|max(retries|attempts))$`)
@@ -49,10 +53,8 @@ var (
 	nameWords = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+s?`)
 )
 
-// anyOf compiles alternatives that are separated by spaces.
-func anyOf(lines ...string) *regexp.Regexp {
-	return regexp.MustCompile(strings.ReplaceAll(strings.Join(lines, " "), " ", "|"))
-}
+// anyOf returns the pattern for alternatives that are separated by spaces.
+func anyOf(lines ...string) string { return strings.ReplaceAll(strings.Join(lines, " "), " ", "|") }
 
 // restrictions returns the names of the unknown arguments that a call must not ignore if it destroys text.
 func restrictions(unknown map[string]json.RawMessage) (names []string) {
@@ -81,7 +83,7 @@ func restricts(name string, value json.RawMessage) bool {
 		return true
 	}
 	return slices.ContainsFunc(append(words, key), func(word string) bool {
-		return restrictingWord.MatchString(strings.ToLower(word))
+		return restrictingWord().MatchString(strings.ToLower(word))
 	})
 }
 

@@ -1,8 +1,9 @@
 package markup
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 )
 
 // Document is what a reader makes of a file that is one text.
@@ -15,7 +16,7 @@ type Document struct {
 
 // madeUpTitle matches the titles that programs give a file whose author has given it none: the default of a template or
 // an editor, or the name of the file from which this one was made.
-var madeUpTitle = regexp.MustCompile(`(?i)^(microsoft (office )?(word|powerpoint|excel) - )?[(\[<]?(` +
+var madeUpTitle = lazy.Regexp(`(?i)^(microsoft (office )?(word|powerpoint|excel) - )?[(\[<]?(` +
 	`(untitled|unnamed|new|blank|unbenanntes|neues?|nouveau|nuevo|nuovo)[ _]?` +
 	`(microsoft word )?(document|page|presentation|spreadsheet|design|dokument|seite|documento)|` +
 	`untitled|unnamed|unknown|unspecified|none|null|no title|title|insert title here|page title|about:blank|` +
@@ -35,7 +36,7 @@ var madeUpTitle = regexp.MustCompile(`(?i)^(microsoft (office )?(word|powerpoint
 // OwnTitle returns the title of a file, or "" if a program has made it up.
 func OwnTitle(title string) string {
 	const longest = 300 // bytes; more than any file's name
-	if len(title) <= longest && madeUpTitle.MatchString(strings.TrimSpace(title)) {
+	if len(title) <= longest && madeUpTitle().MatchString(strings.TrimSpace(title)) {
 		return ""
 	}
 	return title

@@ -6,6 +6,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 )
 
@@ -14,13 +15,13 @@ import (
 
 var (
 	// operand matches what needs no parentheses in a formula: a number, or a name with an index.
-	operand = regexp.MustCompile(`^(\pN+([.,]\pN+)?|[\pL\pM]+\pN*|.)$`)
+	operand = lazy.Regexp(`^(\pN+([.,]\pN+)?|[\pL\pM]+\pN*|.)$`)
 	// shortProduct matches what is more likely a product of variables (bc, nRT) than a name or a differential (dx).
 	shortProduct = regexp.MustCompile(`^[a-ce-zA-Z\p{Greek}][a-zA-Z\p{Greek}]{1,2}$`)
 	// chemicalEnd matches a text that ends with the symbol of an element, or with a group such as (OH).
-	chemicalEnd = regexp.MustCompile(`(\p{Lu}\p{Ll}?|[(\[]\p{Lu}[\pL\d()]*[)\]])$`)
+	chemicalEnd = lazy.Regexp(`(\p{Lu}\p{Ll}?|[(\[]\p{Lu}[\pL\d()]*[)\]])$`)
 	// chemicalIndex matches the subscripts of H2O, PM2.5 and HbA1c.
-	chemicalIndex = regexp.MustCompile(`^\d+(\.\d+|\pL)?$`)
+	chemicalIndex = lazy.Regexp(`^\d+(\.\d+|\pL)?$`)
 	// ordinal matches the last digit of a number, "^", and an ending that is raised but is part of its word.
 	ordinal = regexp.MustCompile(`(?i)(1\^(st|re|ère|ers)|[13]\^er|2\^nde?|3\^rd|\d\^(th|[èe]me|es))$`)
 	// A raised "e" may also be an exponent. It ends a French or Dutch ordinal after an article or before a usual noun.
@@ -66,7 +67,7 @@ func InsideSpaces(text string, mark func(core string) string) string {
 // Grouped returns a part of a formula, in parentheses unless it is a single operand or has them already.
 func Grouped(text string) string {
 	text = strings.TrimSpace(text)
-	if text == "" || operand.MatchString(text) || IsParenthesized(text) {
+	if text == "" || operand().MatchString(text) || IsParenthesized(text) {
 		return text
 	}
 	return "(" + text + ")"
@@ -96,7 +97,7 @@ func Script(sign, text, after string) string {
 	if text == "" {
 		return ""
 	}
-	isSingle := unsigned == "" || operand.MatchString(unsigned)
+	isSingle := unsigned == "" || operand().MatchString(unsigned)
 	endsClearly := isSingle && !JoinsOperand(after)
 	if endsClearly || IsParenthesized(text) {
 		return sign + text
@@ -144,7 +145,7 @@ func Subscript(before, text, after string) string {
 		if !strings.HasSuffix(text, core) { // a space separates it from the text after it
 			after = ""
 		}
-		countsAtoms := chemicalIndex.MatchString(core) && chemicalEnd.MatchString(before)
+		countsAtoms := chemicalIndex().MatchString(core) && chemicalEnd().MatchString(before)
 		isOxide := core == "x" && strings.HasSuffix(before, "O") // NOx
 		next, _ := utf8.DecodeRuneInString(after)
 		isFormula := (countsAtoms || isOxide) && !unicode.IsDigit(next) // a digit would join the index

@@ -7,6 +7,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/files/internal/markup"
 )
@@ -38,7 +39,7 @@ var (
 	lastOfCompounds  = strings.Fields(`based free known term specific related oriented friendly party defined dependent
 		driven made scale level only proof purpose resistant sized owned separated in up off out`)
 	// numberInWords matches twenty-one and two-thirds.
-	numberInWords = regexp.MustCompile(`^((twen|thir|for|fif|six|seven|eigh|nine)ty-\pL{3,}|` +
+	numberInWords = lazy.Regexp(`^((twen|thir|for|fif|six|seven|eigh|nine)ty-\pL{3,}|` +
 		`(one|two|three|four|five)-(half|(third|quarter|fourth|fifth)s?))$`)
 	// suffixes make one word with those: "high-" and "er".
 	suffixes = strings.Fields(`er est ly ness ish less ing ings ed es ers ity ities ize ized ise ised ization light
@@ -203,7 +204,7 @@ func (e lineEnd) decide(counts map[string]int, hyphenated bool) hyphenVerdict {
 		return divides
 	case slices.Contains(conjunctions, e.after):
 		return separate
-	case !hyphenated, e.likelyConnects, numberInWords.MatchString(e.before + "-" + e.after):
+	case !hyphenated, e.likelyConnects, numberInWords().MatchString(e.before + "-" + e.after):
 		return connects
 	case slices.Contains(suffixes, e.after):
 		return divides

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/markup"
 )
 
@@ -31,7 +32,7 @@ func scriptBaseline(word, before box) markup.Baseline {
 }
 
 // pieceOfWord matches what pdftotext makes of a slanted label, whose letters rise like exponents.
-var pieceOfWord = regexp.MustCompile(`^\p{Ll}{2,3}$`)
+var pieceOfWord = lazy.Regexp(`^\p{Ll}{2,3}$`)
 
 // joinMarks appends exponents, indexes and the marks of notes to the lines whose ends they touch. It finds those by a
 // spatial hash of the right ends, because comparing all pairs of lines would take quadratic time.
@@ -69,7 +70,7 @@ func (l *pdfLine) mayTake(mark *pdfLine) bool {
 		return false
 	}
 	inOtherRow := mark.bottom < l.top+mark.height()/3 || mark.top > l.middle()
-	slanted := pieceOfWord.MatchString(l.text) && unicode.IsLetter(firstRune(mark.text))
+	slanted := pieceOfWord().MatchString(l.text) && unicode.IsLetter(firstRune(mark.text))
 	return !inOtherRow && !slanted
 }
 

@@ -9,6 +9,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/snipdb/snipdb/httpapi/files/internal/lazy"
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/files/internal/tabular"
 )
@@ -267,7 +268,7 @@ func examine(rows []pdfRow, depth int) {
 	if !mostAreAligned(columns) || !isDense(cells, len(columns)) {
 		return // a formula, or the labels of a figure
 	}
-	isList := len(columns) == 2 && columns[0].all(listMarker)
+	isList := len(columns) == 2 && columns[0].all(listMarker())
 	table := &pdfTable{pdfTableText(cells, isList)}
 	for _, line := range lines {
 		line.table = table
@@ -301,7 +302,7 @@ func isDense(cells [][]string, columns int) bool {
 
 var (
 	// listMarker matches a bullet or the number of an item, and listedText a line that begins with a bullet.
-	listMarker = regexp.MustCompile(`^([^\pL\pN]|o|\(?(\d{1,3}|[a-zA-Z]|[ivx]{1,4})[.)]|\[\w+\])$`)
+	listMarker = lazy.Regexp(`^([^\pL\pN]|o|\(?(\d{1,3}|[a-zA-Z]|[ivx]{1,4})[.)]|\[\w+\])$`)
 	listedText = regexp.MustCompile(`^[•◦▪■●‣–\x{f000}-\x{f0ff}]`)
 )
 
@@ -316,7 +317,7 @@ func runningText(columns []pdfColumn) int {
 	for i, c := range columns {
 		isList := len(c.lines) > 1 && c.all(listedText)
 		// Bare bullets in the first column are the markers of one list, which pdfTableText writes.
-		if isList && (i > 0 || !c.all(listMarker)) {
+		if isList && (i > 0 || !c.all(listMarker())) {
 			return max(i-1, 0)
 		}
 		if c.isShort() && len(c.lines) > 1 {
