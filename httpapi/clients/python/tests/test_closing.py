@@ -147,7 +147,7 @@ def test_closing_during_a_call(closer: str, nodes: list[TLSNode], certs: Path, t
             db.close()
         else:
             # Any thread's request may close a connection that was idle a moment ago, as expired or surplus.
-            transport: Any = db._http._pool.get().client._transport
+            transport: Any = next(iter(db._http._pool.get()._open))._transport
             transport._pool.connections[0].close()
         with intact_files(tmp_path):
             node.released.set()

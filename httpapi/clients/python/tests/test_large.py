@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 import snipdb
-from snipdb._http import AsyncConnections, Connections
+from snipdb._interrupt import BlockingClient
 
 TEXTS = [letter * 900_000 for letter in "abcd"]
 OWNER = ("agent", "a1")
@@ -49,16 +49,17 @@ class Proxy:
 
 @pytest.fixture
 def proxy(monkeypatch: pytest.MonkeyPatch) -> Proxy:
-    proxy, send, send_async = Proxy(), Connections.send, AsyncConnections.send
+    proxy, send, send_async = Proxy(), BlockingClient.send, httpx.AsyncClient.send
 
-    def through(self: Connections, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        return proxy.refusal(request) or send(self, request, stream=stream)
+    def through(self: BlockingClient, request: httpx.Request, **options: Any) -> httpx.Response:
+        is_probe = request.url.path == "/readyz"
+        return (None if is_probe else proxy.refusal(request)) or send(self, request, **options)
 
-    async def through_async(self: AsyncConnections, request: httpx.Request, *, stream: bool) -> httpx.Response:
+    async def through_async(self: httpx.AsyncClient, request: httpx.Request, *, stream: bool) -> httpx.Response:
         return proxy.refusal(request) or await send_async(self, request, stream=stream)
 
-    monkeypatch.setattr(Connections, "send", through)
-    monkeypatch.setattr(AsyncConnections, "send", through_async)
+    monkeypatch.setattr(BlockingClient, "send", through)
+    monkeypatch.setattr(httpx.AsyncClient, "send", through_async)
     return proxy
 
 

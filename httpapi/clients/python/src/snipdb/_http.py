@@ -21,7 +21,9 @@ from ._process import PerProcess, new_lock
 C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 CONNECT_TIMEOUT = 2.0
-LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=100, keepalive_expiry=60)
+MAX_IDLE = 100  # connections
+IDLE_TIME = 60.0  # seconds
+LIMITS = httpx.Limits(max_connections=None, max_keepalive_connections=MAX_IDLE, keepalive_expiry=IDLE_TIME)
 NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout, httpx.ProxyError, httpx.UnsupportedProtocol)
 # Parts of OpenSSL's reasons for a handshake that would fail again: either side refused the other's certificate, or the
 # node doesn't speak TLS.
@@ -30,7 +32,6 @@ TLS_REFUSALS = ("CERTIFICATE", "UNKNOWN_CA", "WRONG_VERSION_NUMBER", "RECORD_LAY
 
 def options(endpoints: Sequence[str], certs_dir: str | Path | None) -> dict[str, Any]:
     """Return the options of httpx's clients, which follow the environment's certificates and proxies."""
-    verify: ssl.SSLContext | bool = False  # without https, loading certificates would only take time
     if certs_dir is not None:
         folder = Path(certs_dir)
         try:
@@ -42,6 +43,8 @@ def options(endpoints: Sequence[str], certs_dir: str | Path | None) -> dict[str,
             verify.load_cert_chain(folder / "client.crt", folder / "client.key")
     elif any(urlsplit(url).scheme == "https" for url in endpoints):
         verify = httpx.create_ssl_context(trust_env=True)
+    else:  # without https, loading certificates would only take time
+        verify = httpx.create_ssl_context(verify=False)
     # A proxy can't reach this machine's loopback addresses.
     direct = [url for url in map(urlsplit, endpoints) if _is_loopback(url.hostname or "")]
     return {
@@ -70,38 +73,53 @@ def request(send: Send) -> httpx.Request:
 
 
 class Pool(Generic[C]):
-    """An httpx client that is replaced when a request gets no response.
+    """Lends an httpx client, and with it one connection, to each attempt.
 
-    A NAT may have dropped the connection silently. It has then dropped the idle connections too, and each of them would
-    cost another retry. httpx can't close just the idle connections, so the whole client is replaced. The old client is
-    closed once all attempts that may be using it have ended.
+    A shared client would do the same, but for each request it takes time by the square of its connections. Nor can it
+    close just the idle ones.
     """
 
     def __init__(self, make: Callable[[], C]) -> None:
         self._make: Callable[[], C] = make
         self._lock = new_lock()
-        self._attempts: set[ResponseReader] = set()
-        self._retired: dict[C, set[ResponseReader]] = {}
-        self.client: C = make()
+        self._open: set[C] = set()
+        self._idle: dict[C, tuple[str, float]] = {}  # with the node's address and the expiry, the oldest first
+        self._closed = False
 
-    def begin(self, attempt: ResponseReader) -> None:
+    def take(self, node: str) -> C:
         with self._lock:
-            self._attempts.add(attempt)
+            client = next((idle for idle, (url, _) in reversed(self._idle.items()) if url == node), None)
+            if client:
+                del self._idle[client]
+        client = client or self._make()
+        self._open.add(client)
+        if self._closed:  # checked last, so that close() can't miss the client
+            self._open.remove(client)
+            raise RuntimeError("the client has been closed")
+        return client
 
-    def end(self, attempt: ResponseReader) -> list[C]:
-        """Record the end of an attempt. Return the replaced clients that are now unused, for the caller to close."""
-        reply = attempt.reply
+    def give_back(self, client: C, node: str, reply: Reply) -> list[C]:
+        """Return the clients that are no longer kept, for the caller to close."""
+        # A NAT may have dropped the connection silently. It has then dropped the idle connections too, and each of them
+        # would cost another retry.
         unanswered = (reply.timeout and reply.sent) or isinstance(reply.error, AbandonedError)
+        unused: list[C] = []
         with self._lock:
-            self._attempts.remove(attempt)
-            replaced = any(attempt in attempts for attempts in self._retired.values())
-            if unanswered and not replaced and not self.client.is_closed:
-                self._retired[self.client] = set(self._attempts)
-                self.client = self._make()
-            unused = [client for client, attempts in self._retired.items() if attempts.isdisjoint(self._attempts)]
-            for client in unused:
-                del self._retired[client]
-            return unused
+            now = monotonic()
+            self._idle[client] = (node, now + IDLE_TIME)
+            for oldest, (_, expiry) in self._idle.items():
+                if not (unanswered or self._closed or expiry < now or len(self._idle) - len(unused) > MAX_IDLE):
+                    break
+                unused.append(oldest)
+            for old in unused:
+                del self._idle[old]
+                self._open.remove(old)
+        return unused
+
+    def close(self) -> list[C]:
+        """Return all clients, for the caller to close. This takes no lock, because a signal handler may call it."""
+        self._closed = True
+        return list(self._open)
 
 
 class Connections:
@@ -114,29 +132,27 @@ class Connections:
     def attempt(self, send: Send) -> Reply:
         pool = self._pool.get()
         reader = ResponseReader(send)
-        pool.begin(reader)
+        client = pool.take(send.route.node.url)
         try:
             with (
                 reader,
                 Watch(send.route, self._for_probes.get()) as watch,
                 watching_thread(watch),
-                closing(self.send(request(send), stream=True)) as response,
+                closing(client.send(request(send), stream=True)) as response,
             ):
                 reader.begin(response)
                 for part in response.iter_bytes():
                     watch.progressed()
                     reader.add(part)
         finally:
-            for unused in pool.end(reader):
+            for unused in pool.give_back(client, send.route.node.url, reader.reply):
                 unused.close()
         return reader.reply
 
-    def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        return self._pool.get().client.send(request, stream=stream)
-
     def close(self) -> None:
         self._for_probes.get().close()
-        self._pool.get().client.close()
+        for client in self._pool.get().close():
+            client.close()
 
 
 class AsyncConnections:
@@ -158,27 +174,25 @@ class AsyncConnections:
     async def attempt(self, send: Send) -> Reply:
         pool = self._pool()
         reader = ResponseReader(send)
-        pool.begin(reader)
+        client = pool.take(send.route.node.url)
         try:
             with reader, Watch(send.route, self._for_probes.get()) as watch, watching_task(watch):
-                async with aclosing(await self.send(request(send), stream=True)) as response:
+                async with aclosing(await client.send(request(send), stream=True)) as response:
                     reader.begin(response)
                     async for part in response.aiter_bytes():
                         watch.progressed()
                         reader.add(part)
         finally:
-            for unused in pool.end(reader):
+            for unused in pool.give_back(client, send.route.node.url, reader.reply):
                 await unused.aclose()
         return reader.reply
-
-    async def send(self, request: httpx.Request, *, stream: bool) -> httpx.Response:
-        return await self._pool().client.send(request, stream=stream)
 
     async def aclose(self) -> None:
         self._for_probes.get().close()
         # Replace the closed probe client, because other event loops may still be making calls.
         self._for_probes = PerProcess(partial(BlockingClient, **self._options))
-        await self._pool().client.aclose()
+        for client in self._pool().close():
+            await client.aclose()
 
 
 class ResponseReader:
