@@ -3,6 +3,7 @@ package files
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -114,6 +115,26 @@ func TestAParquetVectorIsNeverLostToItsStandIn(t *testing.T) {
 	long := parquetOf(t, slices.Repeat([]one{{"x", slices.Repeat([]float64{0.123456789}, 1536)}}, 200))
 	if bytes, _ := allocated("f.parquet", long); bytes > 200*1536*100 {
 		t.Errorf("each number takes %d bytes", bytes/200/1536)
+	}
+}
+
+func TestANamedVectorIsNotSaidToStayMetadata(t *testing.T) {
+	type row struct {
+		Text     string    `parquet:"text"`
+		Features []float32 `parquet:"features,list"`
+	}
+	for name, content := range map[string]string{
+		"f.parquet": parquetOf(t, slices.Repeat([]row{{"x", []float32{0.6, 0.8}}}, 2)),
+		"f.jsonl":   strings.Repeat(`{"text":"x","features":[0.6,0.8]}`+"\n", 2),
+	} {
+		source, err := Open(filepath.Join(writeFiles(t, t.TempDir(), name, content), name), Options{Vector: "Features"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := describe(source)
+		if strings.Count(got, "x[0.6 0.8]") != 2 || strings.Contains(fmt.Sprint(source.Notes), "stays metadata") {
+			t.Errorf("%s: got %s, with the notes %v", name, got, source.Notes)
+		}
 	}
 }
 

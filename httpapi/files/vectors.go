@@ -158,6 +158,7 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 			vectors[name] = vector
 		case hasVectorName && v.empty && (endsLikeVector(name) || in.columns.hasVector(name)):
 			vectors[name] = nil
+		case rec.namedVector && normalizeName(name) == normalizeName(in.Vector): // vectorField takes or refuses it
 		case hasVectorName && !v.empty, len(vector) >= minUnnamedDimension && !in.isRaw(name):
 			in.Note(fmt.Sprintf("the field %.60q stays metadata; if it is the vector, name it with --vector", name))
 		case strings.HasPrefix(v.text, "{") && sparseVector.MatchString(v.text):
