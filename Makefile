@@ -450,6 +450,14 @@ bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Chr
 		OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 RAYON_NUM_THREADS=1 QDRANT__TELEMETRY_DISABLED=1 \
 		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)' $(if $(RUNS),--runs '$(RUNS)')
 
+# Weaviate runs only in a new network namespace. The benchmark refuses to start anywhere else.
+bench-weaviate: $(if $(WITH),,build) ## compare with a Weaviate server that you have; WEAVIATE=path DATA=folder PARTS=whole SCALE=0.1
+	@python=$$(httpapi/clients/python/venv.sh $(SEARCH)/beside_weaviate/requirements.txt) && \
+		OPENBLAS_NUM_THREADS=1 PYTHONPATH=$(SEARCH) TMPDIR="$${TMPDIR:-/var/tmp}" PATH="$$PATH:/usr/sbin:/sbin" \
+		unshare --map-root-user --net $$python -B -m beside_weaviate '$(MEASURED)' \
+		'$(or $(WEAVIATE),$(error $@ needs WEAVIATE=path/to/weaviate))' '$(DATA_SETS)' \
+		$(if $(PARTS),--parts $(PARTS)) $(if $(SCALE),--scale '$(SCALE)')
+
 bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; DATA=folder SETS="xquad locomo" MODELS=name
 	@$(PYTHON) $(SEARCH)/quality.py '$(MEASURED)' '$(DATA_SETS)' $(if $(SETS),--sets $(SETS)) $(if $(MODELS),--models $(MODELS))
 
@@ -486,4 +494,4 @@ bench-shards: setup ## compare one, two or more shards: SHARDS="1 2" DOCUMENTS=2
 .PHONY: manual proto golden released-data fuzz chaos soak disk crash-matrix power-cut mutants upgrade last-release release embed-workflows
 .PHONY: build-snipctl build-arm64 image-files test-arm64 test-disk test-host clean
 .PHONY: bench bench-postgres bench-cozo bench-search bench-quality bench-models bench-compare bench-feed bench-flood bench-shards
-.PHONY: bench-grown bench-illness illness
+.PHONY: bench-grown bench-weaviate bench-illness illness

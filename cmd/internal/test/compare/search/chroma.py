@@ -13,7 +13,7 @@ import numpy as np
 
 from corpus import Corpus, Query, Search, encode
 from metrics import LIMIT
-from server import CALL_TIMEOUT, JSON, Server, wait_until
+from server import CALL_TIMEOUT, JSON, Server, is_listening, wait_until
 
 COLLECTIONS = "/api/v2/tenants/default_tenant/databases/default_database/collections"
 ADD_BATCH = 5000  # documents per request, which is close to Chroma's limit
@@ -66,8 +66,7 @@ def serve_chroma(corpus: Corpus, folder: Path) -> Iterator[Chroma]:
     def listens() -> bool:
         if process.poll() is not None:
             sys.exit(f"Chroma did not start:\n{log.read_text()}")
-        with socket.socket() as client:
-            return client.connect_ex((host, port)) == 0
+        return is_listening(host, port)
 
     try:
         wait_until("Chroma listens", listens)

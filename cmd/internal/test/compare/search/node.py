@@ -22,6 +22,12 @@ IMPORT_BATCH = 2000  # documents
 
 
 class Node(Server):
+    @contextmanager
+    def another_connection(self) -> Iterator["Node"]:
+        host, port = self._connection.host, self._connection.port
+        with closing(http.client.HTTPConnection(host, port, timeout=CALL_TIMEOUT)) as connection:
+            yield Node(self._pid, connection)
+
     def store(self, collection: str, documents: Sequence[JSON]) -> None:
         """Create a collection of the documents, and wait until the node's model, if any, has embedded them."""
         path = f"/v1/collections/{collection}"

@@ -1,5 +1,5 @@
 // Package search runs the tests of the Python programs in this folder, which are make bench-search (speed.py),
-// make bench-quality (quality.py) and make bench-models (models.py).
+// make bench-quality (quality.py), make bench-models (models.py) and make bench-weaviate (beside_weaviate).
 package search
 
 import (

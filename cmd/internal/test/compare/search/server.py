@@ -3,6 +3,7 @@
 import http.client
 import json
 import re
+import socket
 import sys
 import time
 from collections.abc import Callable
@@ -22,6 +23,17 @@ def wait_until(what: str, done: Callable[[], object]) -> None:
         if time.monotonic() > deadline:
             sys.exit(f"timed out waiting until {what}")
         time.sleep(0.2)
+
+
+def is_listening(host: str, port: int) -> bool:
+    with socket.socket() as client:
+        return client.connect_ex((host, port)) == 0
+
+
+def disk_mib(folder: Path) -> float:
+    """Return the size of a folder, in which hard links count once. A snapshot links the database's files."""
+    blocks = {stat.st_ino: stat.st_blocks for stat in map(Path.stat, folder.rglob("*"))}
+    return sum(blocks.values()) * 512 / 2**20
 
 
 class Server:

@@ -18,7 +18,7 @@ from metrics import neighbour_recall
 from node import MINILM, serve
 from peers import Peers
 from report import progress
-from server import wait_until
+from server import disk_mib, wait_until
 from tables import Figure
 from timing import Series, measure
 from workload import EMPTY, EXACT, Rows
@@ -30,12 +30,6 @@ class Run(NamedTuple):
     figures: list[Figure]
     snipdb_mib: float
     chroma_mib: float
-
-
-def disk_mib(folder: Path) -> float:
-    """Return the size of a folder, in which hard links count once. A snapshot links the database's files."""
-    blocks = {stat.st_ino: stat.st_blocks for stat in map(Path.stat, folder.rglob("*"))}
-    return sum(blocks.values()) * 512 / 2**20
 
 
 def read_files(folder: Path) -> None:

@@ -1,13 +1,11 @@
 """Tests of the measuring code, in which a bug wouldn't be visible in the printed tables."""
 
-import importlib
 import os
 import sys
 from collections import Counter
 from datetime import datetime
 from functools import partial
 from pathlib import Path
-from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -20,6 +18,7 @@ from cache import kept
 from corpus import Corpus, Query, Search
 from metrics import ndcg, neighbour_recall, recall
 from node import serve
+from server import disk_mib
 from tables import Figure
 from timing import Series, measure
 from workload import HELD_OUT, QUERIES, SIZE, make_rows
@@ -145,9 +144,7 @@ def test_each_of_the_users_days_has_one_chat(offset: int, hour: int) -> None:
     assert max(times) < now
 
 
-def test_a_file_with_two_names_counts_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(sys.modules, "peers", Mock())  # The tests run without the peers' packages.
-    speed = importlib.import_module("speed")
+def test_a_file_with_two_names_counts_once(tmp_path: Path) -> None:
     (tmp_path / "live.blob").write_bytes(os.urandom(4 << 20))
     os.link(tmp_path / "live.blob", tmp_path / "snapshot.blob")
-    assert speed.disk_mib(tmp_path) == pytest.approx(4, abs=0.5)
+    assert disk_mib(tmp_path) == pytest.approx(4, abs=0.5)

@@ -1,0 +1,1 @@
+"""make bench-weaviate: the CPU time, memory and disk of snipdb and of Weaviate, for the same work."""
