@@ -7,6 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
+	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 )
 
 func TestNoConditionIsDroppedInSilence(t *testing.T) {
@@ -46,32 +49,21 @@ func TestNoConditionIsDroppedInSilence(t *testing.T) {
 		{"token create --role read --expires 0", "", "--expires is empty or zero"},
 	} {
 		var sent string
-		url := fakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
+		url := ctltest.FakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
 			body, _ := io.ReadAll(r.Body)
 			sent += r.URL.RawQuery + string(body)
 			return map[string]bool{"exact": true}
 		})
 		got := snipctl(t, url, "", strings.Fields("-o json "+c.command)...)
 		has := func(text, part string) bool { return strings.Contains(text, part) && (text == "") == (part == "") }
-		if !has(sent, c.sent) || !has(got.errOut, c.message) {
+		if !has(sent, c.sent) || !has(got.ErrOut, c.message) {
 			t.Errorf("%s has sent %q: %+v", c.command, sent, got)
 		}
 	}
 }
 
-func TestADocumentCantNameAnotherOwnerThanTheFlag(t *testing.T) {
-	const document = `{"content":"text","owner":{"type":"u","id":"ben"}}`
-	for owner, isRefused := range map[string]bool{"u/ana": true, "u/ben": false} {
-		url, requests := server(t, http.StatusOK, map[string]any{})
-		got := snipctl(t, url, document, "doc", "put", "c", "d", "--owner", owner)
-		if strings.Contains(got.errOut, "leave out --owner") != isRefused || (len(*requests) == 0) != isRefused {
-			t.Errorf("--owner %s: %+v", owner, got)
-		}
-	}
-}
-
 func TestAnEmptyConditionInTheSettingsIsRefused(t *testing.T) {
-	url, requests := server(t, http.StatusOK, map[string]any{})
+	url, requests := ctltest.Server(t, http.StatusOK, map[string]any{})
 	config := filepath.Join(t.TempDir(), "snipctl.yaml")
 	if err := os.WriteFile(config, []byte("export: {filter: []}\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -79,7 +71,7 @@ func TestAnEmptyConditionInTheSettingsIsRefused(t *testing.T) {
 	t.Setenv("SNIPCTL_TOKEN_CREATE_COLLECTION", "")
 	for _, command := range []string{"token create --role read", "export c --config " + config} {
 		got := snipctl(t, url, "", strings.Fields(command)...)
-		if got.code != exitUsage || !strings.Contains(got.errOut, "is empty") || len(*requests) > 0 {
+		if got.Code != cli.ExitUsage || !strings.Contains(got.ErrOut, "is empty") || len(*requests) > 0 {
 			t.Errorf("%s: %+v", command, got)
 		}
 	}

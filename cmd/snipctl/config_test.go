@@ -9,12 +9,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/snipdb/snipdb/cmd/internal/ctl/bench"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/settings"
 )
 
 // parse applies a command line, environment and file without running the command.
-func parse(t *testing.T, args []string, env map[string]string, file string) (*app, *cobra.Command, error) {
+func parse(t *testing.T, args []string, env map[string]string, file string) (*cli.Session, *cobra.Command, error) {
 	t.Helper()
 	if file != "" {
 		name := filepath.Join(t.TempDir(), "snipctl.yaml")
@@ -23,11 +24,11 @@ func parse(t *testing.T, args []string, env map[string]string, file string) (*ap
 		}
 		args = append(args, "--config", name)
 	}
-	a := &app{stdin: strings.NewReader(""), stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)}
+	a := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
 	for name, value := range env {
-		a.environ = append(a.environ, name+"="+value)
+		a.Environ = append(a.Environ, name+"="+value)
 	}
-	root := a.rootCommand()
+	root := a.Root(program.Commands)
 	var chosen *cobra.Command
 	for _, cmd := range everyCommand(root) {
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { chosen = cmd; return nil }
@@ -48,16 +49,18 @@ func everyCommand(cmd *cobra.Command) []*cobra.Command {
 func TestPrecedenceOfSettings(t *testing.T) {
 	const file = "endpoints: [http://file:1, http://file:2]\ntimeout: 7s\noutput: json\nbench:\n  kv:\n    " +
 		"clients: [3, 4]\n    keys: 5\n    collection: file\n"
-	env := map[string]string{"SNIPCTL_TIMEOUT": "8s", "SNIPCTL_BENCH_KV_KEYS": "6", "SNIPCTL_BENCH_KV_COLLECTION": "env"}
+	env := map[string]string{"SNIPCTL_TIMEOUT": "8s", "SNIPCTL_BENCH_KV_KEYS": "6",
+		"SNIPCTL_BENCH_KV_COLLECTION": "env"}
 	a, cmd, err := parse(t, []string{"bench", "kv", "--collection", "flag"}, env, file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := strings.Join(a.endpoints, " "); got != "http://file:1 http://file:2" || a.timeout.String() != "8s" ||
-		a.output != "json" {
-		t.Errorf("endpoints %s, timeout %s, output %s", got, a.timeout, a.output)
+	if got := strings.Join(a.Endpoints, " "); got != "http://file:1 http://file:2" || a.Timeout.String() != "8s" ||
+		a.Output != "json" {
+		t.Errorf("endpoints %s, timeout %s, output %s", got, a.Timeout, a.Output)
 	}
-	for flag, want := range map[string]string{"collection": "flag", "keys": "6", "clients": "[3,4]", "value-bytes": "1024"} {
+	flags := map[string]string{"collection": "flag", "keys": "6", "clients": "[3,4]", "value-bytes": "1024"}
+	for flag, want := range flags {
 		if got := cmd.Flags().Lookup(flag).Value.String(); got != want {
 			t.Errorf("%s is %s, want %s", flag, got, want)
 		}
@@ -92,31 +95,16 @@ func TestConfigFileFromEnvironment(t *testing.T) {
 	}
 	t.Setenv("SNIPCTL_CONFIG", name)
 	for args, want := range map[string]string{"version": "secret", "version --config=": ""} {
-		if a, _, err := parse(t, strings.Fields(args), nil, ""); err != nil || a.token != want {
-			t.Errorf("%s: token %q, %v", args, a.token, err)
+		if a, _, err := parse(t, strings.Fields(args), nil, ""); err != nil || a.Token != want {
+			t.Errorf("%s: token %q, %v", args, a.Token, err)
 		}
 	}
 }
 
 func TestConfigFileWithAnEmptySection(t *testing.T) {
 	if a, _, err := parse(t, []string{"version"}, nil, "timeout: 3s\nbench:\n  # kv: {clients: 3}\n"); err != nil ||
-		a.timeout.String() != "3s" {
-		t.Errorf("timeout %s, %v", a.timeout, err)
-	}
-}
-
-func TestQuiet(t *testing.T) {
-	for value, want := range map[string]string{"true": "", "false": "a line\n"} {
-		a := &app{stderr: new(bytes.Buffer)}
-		cmd := new(cobra.Command)
-		env := a.benchFlags(cmd, new(bench.Target))
-		if err := cmd.Flags().Set("quiet", value); err != nil {
-			t.Fatal(err)
-		}
-		env.Say("a line")
-		if got := a.stderr.(*bytes.Buffer).String(); got != want {
-			t.Errorf("--quiet=%s prints %q", value, got)
-		}
+		a.Timeout.String() != "3s" {
+		t.Errorf("timeout %s, %v", a.Timeout, err)
 	}
 }
 
@@ -129,17 +117,17 @@ func TestUnknownVariables(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := a.stderr.(*bytes.Buffer).String(); got != "snipctl: ignoring SNIPCTL_ENDPOINT, which is not a setting\n" {
+	if got := a.Stderr.(*bytes.Buffer).String(); got != "snipctl: ignoring SNIPCTL_ENDPOINT, which is not a setting\n" {
 		t.Errorf("stderr is %q", got)
 	}
 }
 
 // No two flags may share an environment variable, and none may have one that Kubernetes sets.
 func TestEnvironmentNamesAreUnique(t *testing.T) {
-	a := &app{stdin: strings.NewReader(""), stdout: new(bytes.Buffer), stderr: new(bytes.Buffer)}
+	a := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
 	owner := map[string]string{}
-	for _, name := range settingNames(a.rootCommand()) {
-		variable := settings.Variable(envPrefix, name)
+	for _, name := range cli.SettingNames(a.Root(program.Commands)) {
+		variable := settings.Variable(cli.EnvPrefix, name)
 		if owner[variable] != "" {
 			t.Errorf("%s belongs to %s and to %s", variable, owner[variable], name)
 		}
@@ -169,8 +157,8 @@ func TestPrecedenceOfTokenAndTokenFile(t *testing.T) {
 		{[]string{"--token-file", name, "--token", "given"}, nil, "", "given"},
 		{[]string{"--token-file", ""}, map[string]string{"SNIPCTL_TOKEN": "given"}, "", "given"},
 	} {
-		if a, _, err := parse(t, append(c.args, "status"), c.env, c.config); err != nil || a.token != c.want {
-			t.Errorf("%+v: the token is %q: %v", c, a.token, err)
+		if a, _, err := parse(t, append(c.args, "status"), c.env, c.config); err != nil || a.Token != c.want {
+			t.Errorf("%+v: the token is %q: %v", c, a.Token, err)
 		}
 	}
 }

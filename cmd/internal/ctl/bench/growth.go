@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -269,7 +270,7 @@ func (r *growthRun) awaitCompactions(ctx context.Context) {
 	for _, node := range r.nodes {
 		for running := 1.0; running > 0 && ctx.Err() == nil; {
 			text, _, err := r.cl.NodeMetrics(ctx, node.Endpoint)
-			running = sample(text, `snipdb_storage_running_compactions{group="default"}`)
+			running = remote.ParseMetrics(text)[`snipdb_storage_running_compactions{group="default"}`]
 			if running > 0 || err != nil {
 				time.Sleep(100 * time.Millisecond)
 			}

@@ -1,8 +1,6 @@
 package bench
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -158,30 +157,14 @@ type usage struct {
 // usage reads the metrics of all nodes.
 func (r *run) usage(ctx context.Context) usage {
 	texts := make([][]byte, len(r.nodes))
-	var wait sync.WaitGroup
-	for i, node := range r.nodes {
-		wait.Go(func() { texts[i], _, _ = r.cl.NodeMetrics(ctx, node.Endpoint) })
-	}
-	wait.Wait()
+	remote.InParallel(r.nodes, func(i int, node Node) { texts[i], _, _ = r.cl.NodeMetrics(ctx, node.Endpoint) })
 	now := usage{cpu: ownCPU()}
 	for _, text := range texts {
-		now.memory = append(now.memory, uint64(sample(text, "process_resident_memory_bytes")))
-		now.cpu += sample(text, "process_cpu_seconds_total")
+		values := remote.ParseMetrics(text)
+		now.memory = append(now.memory, uint64(values["process_resident_memory_bytes"]))
+		now.cpu += values["process_cpu_seconds_total"]
 	}
 	return now
-}
-
-// sample returns the value of a metric, named with its labels if it has any, in Prometheus' text format, 0 if it is
-// missing.
-func sample(text []byte, name string) float64 {
-	lines := bufio.NewScanner(bytes.NewReader(text))
-	for lines.Scan() {
-		if rest, ok := strings.CutPrefix(lines.Text(), name+" "); ok {
-			f, _ := strconv.ParseFloat(strings.TrimSpace(rest), 64)
-			return f
-		}
-	}
-	return 0
 }
 
 // cpuEach returns the CPU time per operation since begin, in microseconds.

@@ -213,11 +213,11 @@ func (s SearchTexts) Run(ctx context.Context, env *Env) (*SearchResult, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, kind := range []struct{ name, mark string }{{"any of 3 words", ""}, {"all of 3 words", "+"}} {
+	for _, kind := range []struct{ name, operator string }{{"any of 3 words", ""}, {"all of 3 words", "+"}} {
 		summary := SearchSummary{After: "import", What: kind.name, Snippets: int64(len(s.Texts))}
 		r.repeat(ctx, summary, func(n int64) wire.SearchInput {
 			words := queries[int(n)%len(queries)]
-			return wire.SearchInput{Text: kind.mark + strings.Join(words, " "+kind.mark)}
+			return wire.SearchInput{Text: kind.operator + strings.Join(words, " "+kind.operator)}
 		}, func(found *wire.SearchResult) {
 			if len(found.Hits) == 0 {
 				r.failures.add(kind.name, fmt.Errorf("%w: nothing was found, and the words are those of a text", errWrong))

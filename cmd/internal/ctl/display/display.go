@@ -1,9 +1,10 @@
-// Package display formats values for the terminal, for snipctl and its import.
+// Package display prints what snipctl shows: JSON, tables that fit the terminal, progress, and single values.
 package display
 
 import (
 	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -67,4 +68,42 @@ func ShellQuote(text string) string {
 		return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 	}
 	return `"` + text + `"`
+}
+
+// Rate formats a rate with the significant digits.
+func Rate(f float64) string {
+	if f >= 100 {
+		return fmt.Sprintf("%.0f", f)
+	}
+	return fmt.Sprintf("%.1f", f)
+}
+
+// Age formats a duration with at most two units.
+func Age(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", int(d.Seconds()))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm%ds", int(d.Minutes()), int(d.Seconds())%60)
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh%dm", int(d.Hours()), int(d.Minutes())%60)
+	default:
+		return fmt.Sprintf("%dd%dh", int(d.Hours())/24, int(d.Hours())%24)
+	}
+}
+
+// Clip shortens text for a table cell.
+func Clip(s string, n int) string {
+	if r := []rune(s); len(r) > n {
+		return string(r[:n-1]) + "…"
+	}
+	return s
+}
+
+// OrDash returns "-" for an empty string.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return s
 }

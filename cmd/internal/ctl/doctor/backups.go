@@ -101,12 +101,12 @@ func Backups(nodes []BackupNode) (checks []Check) {
 				checks = append(checks, check)
 			}
 		case scheduled && n.metric("scheduled") == 0:
-			checks = append(checks, newCheck("backups", n.ID, Warn,
+			checks = append(checks, NewCheck("backups", n.ID, Warn,
 				"it has no backup section: when it is its turn to make the backups, there are none", configureAdvice))
 		}
 	}
 	if count := lastCheck.metric("incomplete"); count > 0 {
-		checks = append(checks, newCheck("backups", "cluster", Warn,
+		checks = append(checks, NewCheck("backups", "cluster", Warn,
 			fmt.Sprintf("%.0f backups can't be restored with all shards", count),
 			"`snipctl backup list` shows them. Make a new backup; pruning then removes them in time."))
 	}
@@ -135,19 +135,19 @@ func scheduleCheck(n BackupNode, all []BackupNode) Check {
 	}
 	switch {
 	case n.metric("scheduled") == 0:
-		return newCheck(name, where, Fail,
+		return NewCheck(name, where, Fail,
 			"no backups are being made: it is the turn of "+n.ID+", which has no backup section", configureAdvice)
 	case n.metric("schedule_failing") == 1:
-		return newCheck(name, where, Fail, "no backups are being made: the last attempt of "+n.ID+" has failed", advice)
+		return NewCheck(name, where, Fail, "no backups are being made: the last attempt of "+n.ID+" has failed", advice)
 	case log == 0 && n.Now.Sub(n.Started) < firstBackup:
-		return newCheck(name, where, Skip, n.ID+" has just started, and knows of no backup yet", "")
+		return NewCheck(name, where, Skip, n.ID+" has just started, and knows of no backup yet", "")
 	case newest == 0 || log == 0:
-		return newCheck(name, where, Warn, n.ID+" knows of no backup yet",
+		return NewCheck(name, where, Warn, n.ID+" knows of no backup yet",
 			"The first one may take a while. If this lasts, see the node's log.")
 	}
 	logIsOld := n.age(log) > max(logFail, 2*n.interval(probe.BackupLogEvery))
 	backupIsOld := n.age(newest) > n.maxBackupAge()
-	return newCheck(name, where, judge(logIsOld, backupIsOld),
+	return NewCheck(name, where, judge(logIsOld, backupIsOld),
 		fmt.Sprintf("the newest is %v old, and the archived log ends %v ago", n.age(newest), n.age(log)), advice)
 }
 
@@ -160,13 +160,13 @@ func IDIndex(c *wire.IDIndexCheck) []Check {
 	)
 	switch {
 	case c.Status == wire.VerifyFailed:
-		return []Check{newCheck(name, where, Fail, strings.Join(c.Problems[:min(1, len(c.Problems))], ""),
+		return []Check{NewCheck(name, where, Fail, strings.Join(c.Problems[:min(1, len(c.Problems))], ""),
 			"`snipctl check consistency --deep` lists such documents, and repairs them with --repair.")}
 	case c.Rebuild && c.Status == wire.VerifyRunning:
-		return []Check{newCheck(name, where, Warn, fmt.Sprintf("it is being rebuilt: %d documents so far", c.Documents),
+		return []Check{NewCheck(name, where, Warn, fmt.Sprintf("it is being rebuilt: %d documents so far", c.Documents),
 			"Until that is done, some documents may not be found by their ids.")}
 	case c.Rebuild && c.Status == wire.VerifyStopped:
-		return []Check{newCheck(name, where, Warn, "its rebuild was interrupted: "+c.Error,
+		return []Check{NewCheck(name, where, Warn, "its rebuild was interrupted: "+c.Error,
 			"The rebuild is repeated once all shards respond.")}
 	}
 	return nil

@@ -66,7 +66,7 @@ func nearLimit(name string, count, limit int, advice string) []Check {
 		return nil
 	}
 	found := fmt.Sprintf("%d of at most %d; at the limit, new ones are refused", count, limit)
-	return []Check{newCheck(name, "cluster", Warn, found, advice)}
+	return []Check{NewCheck(name, "cluster", Warn, found, advice)}
 }
 
 // perCollection has the findings of one problem, one for each collection that has it.

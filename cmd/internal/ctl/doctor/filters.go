@@ -22,5 +22,5 @@ func filterIndexes(n wire.NodeStatus) []Check {
 		advice += " `snipctl status -o json` shows all these collections in `without_filter_index`."
 	}
 	found := "it doesn't fit into memory, so filters read the documents of: " + names
-	return []Check{newCheck("filter index", n.ID, Warn, found, advice)}
+	return []Check{NewCheck("filter index", n.ID, Warn, found, advice)}
 }

@@ -43,7 +43,7 @@ func diskOf(dir, folder string) string {
 func fsync(ctx context.Context, dir string) Check {
 	times, err := fsyncTimes(ctx, dir)
 	if err != nil {
-		return newCheck("fsync", dir, Fail, err.Error(), "Use a writable directory on the node's disk.")
+		return NewCheck("fsync", dir, Fail, err.Error(), "Use a writable directory on the node's disk.")
 	}
 	slices.Sort(times)
 	median := times[len(times)/2]
@@ -52,14 +52,14 @@ func fsync(ctx context.Context, dir string) Check {
 	found := fmt.Sprintf("p50 %s, p99 %s, max %s of %d", median.Round(time.Microsecond),
 		p99.Round(time.Microsecond), longest.Round(time.Microsecond), len(times))
 	if filesystem(dir) == "tmpfs" {
-		return newCheck("fsync", dir, Warn, found+", tmpfs",
+		return NewCheck("fsync", dir, Warn, found+", tmpfs",
 			"This is memory, which a power loss erases. Use a directory on a disk.")
 	}
 	if median < fsyncTooFast {
-		return newCheck("fsync", dir, Warn, found,
+		return NewCheck("fsync", dir, Warn, found,
 			"This is too fast for a real sync. The disk or the virtual machine may lose data in a power loss.")
 	}
-	return newCheck("fsync", dir, judge(p99 > fsyncFail, p99 > fsyncWarn), found,
+	return NewCheck("fsync", dir, judge(p99 > fsyncFail, p99 > fsyncWarn), found,
 		"Every write waits for this on a majority of nodes. Use a local SSD or NVMe disk with no other heavy writers.")
 }
 
@@ -92,11 +92,11 @@ func fsyncTimes(ctx context.Context, dir string) ([]time.Duration, error) {
 func space(dir string) Check {
 	free, total, err := diskSpace(dir)
 	if err != nil {
-		return newCheck("disk space", dir, Skip, err.Error(), "")
+		return NewCheck("disk space", dir, Skip, err.Error(), "")
 	}
-	mark := diskspace.DefaultMark(total, 0)
-	verdict := judge(free < min(diskFail, mark), free < min(diskWarn, diskspace.Spare.Of(mark)))
-	return newCheck("disk space", dir, verdict, fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
+	threshold := diskspace.DefaultMark(total, 0)
+	verdict := judge(free < min(diskFail, threshold), free < min(diskWarn, diskspace.Spare.Of(threshold)))
+	return NewCheck("disk space", dir, verdict, fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
 		"Free space, or move the data directory.")
 }
 
@@ -116,15 +116,15 @@ func Machine(budget uint64) []Check {
 // SkipMachine returns the checks of Machine as skipped, so that people and scripts see that they weren't made.
 func SkipMachine() []Check {
 	const found = "this machine is checked with --local or --memory"
-	return []Check{newCheck("open files", "here", Skip, found, ""), newCheck("memory", "here", Skip, found, "")}
+	return []Check{NewCheck("open files", "here", Skip, found, ""), NewCheck("memory", "here", Skip, found, "")}
 }
 
 func openFiles() Check {
 	soft, hard, err := fileLimit()
 	if err != nil {
-		return newCheck("open files", "here", Skip, err.Error(), "")
+		return NewCheck("open files", "here", Skip, err.Error(), "")
 	}
-	return newCheck("open files", "here", judge(soft < filesFail, soft < filesWarn),
+	return NewCheck("open files", "here", judge(soft < filesFail, soft < filesWarn),
 		fmt.Sprintf("limit %d, at most %d", soft, hard),
 		"Raise the limit before you start a node here: ulimit -n 65536.")
 }
@@ -132,7 +132,7 @@ func openFiles() Check {
 func machineMemory(budget uint64) Check {
 	available, limit, err := memory()
 	if err != nil {
-		return newCheck("memory", "here", Skip, err.Error(), "")
+		return NewCheck("memory", "here", Skip, err.Error(), "")
 	}
 	return judgeMemory(available, limit, budget)
 }
@@ -145,7 +145,7 @@ func judgeMemory(available, limit, budget uint64) Check {
 	if budget == 0 {
 		budget = min(defaultBudget, cmp.Or(limit/2, defaultBudget))
 	}
-	return newCheck("memory", "here", judge(available < budget, available < budget+min(budget, goMemory)),
+	return NewCheck("memory", "here", judge(available < budget, available < budget+min(budget, goMemory)),
 		fmt.Sprintf("%s available for a budget of %s", bytesText(available), bytesText(budget)),
 		"Lower --memory, or use --profile small.")
 }

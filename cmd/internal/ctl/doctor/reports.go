@@ -165,7 +165,7 @@ func Compare(reports []wire.Report, nodes []wire.NodeStatus) (checks []Check) {
 			found = append(found, t.judge(name, r)...)
 		}
 		if len(found) == 0 {
-			found = []Check{newCheck(name, "cluster", OK, r.fine, "")}
+			found = []Check{NewCheck(name, "cluster", OK, r.fine, "")}
 		}
 		checks = append(checks, found...)
 	}
@@ -194,7 +194,7 @@ func count(all []*tally, node string, o wire.Observation) []*tally {
 func (t *tally) judge(name string, r rule) (checks []Check) {
 	if t.peer != "" && len(t.errors) > 0 {
 		found := fmt.Sprintf("%s can't be reached from %s", t.subject, t.errors)
-		return []Check{newCheck(name, t.peer, r.verdict, found, r.advice)}
+		return []Check{NewCheck(name, t.peer, r.verdict, found, r.advice)}
 	}
 	prefix := ""
 	if t.subject != "" {
@@ -202,7 +202,7 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 	}
 	if len(t.values) > 1 {
 		found := fmt.Sprintf("%s%s (%s)", prefix, r.differ, t.values)
-		checks = append(checks, newCheck(name, "cluster", r.verdict, found, r.advice))
+		checks = append(checks, NewCheck(name, "cluster", r.verdict, found, r.advice))
 	}
 	verdict := r.verdict
 	// Timeouts alone are only a warning, because a store or a model server may just be slow.
@@ -210,7 +210,7 @@ func (t *tally) judge(name string, r rule) (checks []Check) {
 		verdict = Warn
 	}
 	for _, text := range slices.Sorted(maps.Keys(t.errors)) {
-		checks = append(checks, newCheck(name, strings.Join(t.errors[text], ","), verdict, prefix+text, r.advice))
+		checks = append(checks, NewCheck(name, strings.Join(t.errors[text], ","), verdict, prefix+text, r.advice))
 	}
 	return checks
 }

@@ -65,15 +65,8 @@ func (j *Job) Configure(ctx context.Context) error {
 	if j.DryRun {
 		return j.PreviewSettings(ctx)
 	}
-	var in wire.CollectionInput
-	if j.Embedder != "" {
-		in.Embedder = &j.Embedder
-	}
-	if j.IDs != "" {
-		in.IDs = &j.IDs
-	}
-	if j.Metric != "" {
-		in.Metric = &j.Metric
+	in := wire.CollectionInput{
+		Embedder: remote.Optional(j.Embedder), IDs: remote.Optional(j.IDs), Metric: remote.Optional(j.Metric),
 	}
 	if err := j.importSettings(ctx, in); err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
@@ -132,11 +131,7 @@ func (w *missingWriter) sendGroup(ctx context.Context, group []sentDocument) err
 			}
 		}
 		errs := make([]error, len(docs))
-		var puts sync.WaitGroup
-		for i := range docs {
-			puts.Go(func() { errs[i] = w.create(ctx, &docs[i].Document) })
-		}
-		puts.Wait()
+		remote.InParallel(docs, func(i int, _ sentDocument) { errs[i] = w.create(ctx, &docs[i].Document) })
 		w.wait(time.Now())
 		for i, doc := range docs {
 			errs[i] = w.settle(ctx, doc, errs[i])

@@ -154,7 +154,7 @@ func (j *Job) fitToVectors(in *wire.CollectionInput) {
 	if in.Dimension == nil || *in.Dimension == 0 {
 		return
 	}
-	dimension := dimensionOf(j.firstWithVector())
+	dimension := dimensionOf(j.firstSnippet(hasVector))
 	if dimension == 0 || dimension == *in.Dimension {
 		return
 	}
@@ -164,22 +164,22 @@ func (j *Job) fitToVectors(in *wire.CollectionInput) {
 	in.Embedder = new("")
 }
 
-// firstWithVector returns the export's first snippet with a vector, or the zero value. It ignores errors, which the
-// import will report.
-func (j *Job) firstWithVector() wire.SnippetInput {
+// firstSnippet returns the export's first snippet that meets a condition, or the zero value. It ignores errors, which
+// the import will report.
+func (j *Job) firstSnippet(meets func(wire.SnippetInput) bool) wire.SnippetInput {
 	source, err := j.Open(j.Options)
 	if err != nil {
 		return wire.SnippetInput{}
 	}
 	for item := range source.Items {
-		for _, s := range item.Doc.Snippets {
-			if dimensionOf(s) > 0 {
-				return s
-			}
+		if i := slices.IndexFunc(item.Doc.Snippets, meets); i >= 0 {
+			return item.Doc.Snippets[i]
 		}
 	}
 	return wire.SnippetInput{}
 }
+
+func hasVector(s wire.SnippetInput) bool { return dimensionOf(s) > 0 }
 
 // dimensionOf returns the length of a snippet's vector, or 0 if it has none.
 func dimensionOf(s wire.SnippetInput) int { return len(files.VectorOf(s)) }
@@ -204,7 +204,7 @@ func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChange
 		other := in
 		other.Embedder = nil // the default embedder, if there is one, makes the vectors again
 		other.Dimension = nil
-		if j.hasClientVectors() { // the clients' own vectors may not fit the default embedder
+		if hasClientVector(j.firstSnippet(hasClientVector)) { // such vectors may not fit the default embedder
 			other.Embedder = new("")
 		} else if in.Dimension != nil { // a model of another dimension may have taken over the embedder's name
 			resized := in
@@ -238,21 +238,6 @@ func (j *Job) createLike(ctx context.Context, in wire.CollectionInput, mayChange
 // refusesSettings reports whether a cluster has refused to create a collection because of its settings or the token.
 func refusesSettings(err error) bool {
 	return err != nil && client.CodeOf(err) != "" && !remote.IsUnavailable(err) && !client.IsAlreadyExists(err)
-}
-
-// hasClientVectors reports whether the export has a vector that no embedder has made. It ignores errors, which the
-// import will report.
-func (j *Job) hasClientVectors() bool {
-	source, err := j.Open(j.Options)
-	if err != nil {
-		return false
-	}
-	for item := range source.Items {
-		if slices.ContainsFunc(item.Doc.Snippets, hasClientVector) {
-			return true
-		}
-	}
-	return false
 }
 
 // hasClientVector reports whether a snippet of an export has a vector that no embedder has made.

@@ -64,7 +64,7 @@ func (j *Job) needsNoEmbedder(ctx context.Context) (bool, error) {
 		return j.Name != "" && !j.Options.DropVectors, nil
 	}
 	if j.Metric != "" {
-		first := j.firstWithVector()
+		first := j.firstSnippet(hasVector)
 		return dimensionOf(first) > 0 && first.EmbeddedBy != wire.EmbeddedByEmbedder, nil
 	}
 	dimension := j.firstDimension()

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/httpapi/files"
 )
@@ -99,12 +100,7 @@ func (j *Job) awaitChange(ctx context.Context, files []files.File, retry bool) b
 	start := time.Now()
 	pause := watchEvery
 	changes := 0
-	for {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-time.After(pause):
-		}
+	for contract.Pause(ctx, pause) {
 		begin := time.Now()
 		now, _ := listFiles(j.Name, j.Options) // the next run reports the error
 		pause = max(watchEvery, watchShare*time.Since(begin))
@@ -119,4 +115,5 @@ func (j *Job) awaitChange(ctx context.Context, files []files.File, retry bool) b
 			return true
 		}
 	}
+	return false
 }

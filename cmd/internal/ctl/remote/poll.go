@@ -3,6 +3,8 @@ package remote
 import (
 	"context"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/contract"
 )
 
 // The pauses between the polls of a task are a quarter of the time that it has taken so far, within these bounds.
@@ -20,12 +22,7 @@ func (p *Poller) Pause(ctx context.Context) bool {
 	if p.began.IsZero() {
 		p.began = time.Now()
 	}
-	select {
-	case <-time.After(min(max(time.Since(p.began)/4, shortestPoll), longestPoll)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return contract.Pause(ctx, min(max(time.Since(p.began)/4, shortestPoll), longestPoll))
 }
 
 // IsSlow reports whether the task has taken long enough that its progress is worth a line after each poll.

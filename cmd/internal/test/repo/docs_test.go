@@ -11,7 +11,7 @@ import (
 var (
 	testFunc    = regexp.MustCompile(`(?m)^func ((?:Test|Fuzz|Benchmark)\w+)\(`)
 	makeTarget  = regexp.MustCompile(`(?m)^([a-z0-9 -]+):`)
-	flagDefined = regexp.MustCompile(`VarP?\((?:\w+\(.*?\)|[^,]+), "([a-z-]+)"`)
+	flagDefined = regexp.MustCompile(`VarP?\((?:[\w.]+\(.*?\)|[^,]+), "([a-z-]+)"`)
 
 	// What a page mentions.
 	namedTest = regexp.MustCompile(`\b(?:Test|Fuzz|Benchmark)[A-Z]\w+`)

@@ -154,14 +154,14 @@ func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
 // Go's test cache doesn't notice changes to the files that a child process reads. These packages start processes, but
 // are allowed to use the cache.
 var cachedWithProcesses = map[string]string{
-	"cluster":               "go list names the folder of a module that the test binary contains",
-	"cluster/raftlog":       "it runs the test binary",
-	"httpapi/files/sandbox": "it runs the test binary, and sleep",
-	"cmd/snipctl":           "sh splits a string",
-	"cmd/internal/notices":  "only in test-long",
-	"storage/failpoint":     "only in test-long",
-	"fsm/backup":            "only in test-clients",
-	"httpapi":               "only in test-clients",
+	"cluster":                  "go list names the folder of a module that the test binary contains",
+	"cluster/raftlog":          "it runs the test binary",
+	"httpapi/files/sandbox":    "it runs the test binary, and sleep",
+	"cmd/internal/ctl/content": "sh splits a string",
+	"cmd/internal/notices":     "only in test-long",
+	"storage/failpoint":        "only in test-long",
+	"fsm/backup":               "only in test-clients",
+	"httpapi":                  "only in test-clients",
 }
 
 func TestPackagesThatStartProcessesAreNotCached(t *testing.T) {

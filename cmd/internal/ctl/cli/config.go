@@ -1,0 +1,67 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/snipdb/snipdb/cmd/internal/settings"
+)
+
+// EnvPrefix begins the names of snipctl's environment variables.
+const EnvPrefix = "SNIPCTL"
+
+// settingName returns the name of a flag in the configuration file, such as "bench.kv.clients"; "" if it can
+// only be set on the command line.
+func settingName(cmd *cobra.Command, f *pflag.Flag) string {
+	if slices.Contains([]string{"help", "config"}, f.Name) {
+		return ""
+	}
+	if cmd.Root().PersistentFlags().Lookup(f.Name) == f {
+		return f.Name
+	}
+	return strings.Join(append(strings.Fields(cmd.CommandPath())[1:], f.Name), ".")
+}
+
+// SettingNames returns those of all flags of a command and its subcommands.
+func SettingNames(cmd *cobra.Command) (names []string) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if name := settingName(cmd, f); name != "" {
+			names = append(names, name)
+		}
+	})
+	for _, sub := range cmd.Commands() {
+		names = append(names, SettingNames(sub)...)
+	}
+	return names
+}
+
+// applySettings sets the flags that are not on the command line from the environment or the file.
+func (s *Session) applySettings(cmd *cobra.Command) error {
+	values, err := settings.Read(EnvPrefix, s.Environ, s.configFile, SettingNames(cmd.Root()))
+	if err != nil {
+		return err
+	}
+	for _, name := range values.Unknown {
+		fmt.Fprintf(s.Stderr, "snipctl: ignoring %s, which is not a setting\n", name)
+	}
+	var errs []error
+	precedence := map[string]int{}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		if name := settingName(cmd, f); name != "" {
+			source, err := values.Apply(f, name)
+			precedence[name] = slices.Index([]string{settings.File, settings.Environment, settings.Flag}, source)
+			errs = append(errs, err)
+		}
+	})
+	s.HasOwnTimeout = cmd.Flags().Changed("timeout")
+	// token and token-file are two forms of one setting, so the one from the source with higher precedence wins.
+	if s.tokenFile != "" && precedence["token-file"] > precedence["token"] {
+		s.Token = ""
+	}
+	return errors.Join(errs...)
+}

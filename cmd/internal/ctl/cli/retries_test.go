@@ -1,0 +1,44 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
+	"github.com/snipdb/snipdb/httpapi/client"
+)
+
+//test:timed
+func TestACommandGivesUpIfNoNodeResponds(t *testing.T) {
+	node := httptest.NewServer(nil)
+	node.Close()
+	url := node.URL
+	var out bytes.Buffer
+	a := &Session{Endpoints: []string{url}, Printer: &display.Printer{Stderr: &out}, Timeout: 30 * time.Second}
+	ctx, giveUp := context.WithCancelCause(t.Context())
+	a.Retries.giveUp = giveUp
+	a.retrying(client.RetryEvent{Attempt: 1, Err: io.EOF})
+	a.Retries.begin = time.Now().Add(-FirstResponseTimeout)
+	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
+	if cause := context.Cause(ctx); exitCode(cause) != ExitUnavailable ||
+		!strings.Contains(cause.Error(), "start one") {
+		t.Errorf("after %s: %v", FirstResponseTimeout, cause)
+	}
+	if !strings.Contains(out.String(), "EOF; trying again for up to 10s\n") {
+		t.Errorf("meanwhile it said %q", out.String())
+	}
+
+	ctx, a.Retries.giveUp = context.WithCancelCause(t.Context())
+	a.retrying(client.RetryEvent{Attempt: 1, Err: &client.Error{Status: http.StatusServiceUnavailable}})
+	a.Retries.begin = time.Now().Add(-FirstResponseTimeout)
+	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
+	if ctx.Err() != nil {
+		t.Errorf("a node had answered before: %v", context.Cause(ctx))
+	}
+}
