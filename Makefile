@@ -176,7 +176,7 @@ $(LINT_STEPS) $(ALL_TEST_STEPS) race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL
 $(ALL_TEST_STEPS): export PROCTEST_BIN := $(CURDIR)/bin/test
 
 # Where the linker gold is installed, it links the tests: it is quicker than the default one with RocksDB's archive.
-# Package storage keeps the server's linker, because it tests functions that the linker wraps (see storage/native.go).
+# Package storage keeps the server's linker, because it tests functions that the linker wraps in storage/internal/rocks.
 TEST_LINKER := $(if $(shell command -v ld.gold),-ldflags=-extldflags=-fuse-ld=gold -ldflags=./storage=)
 
 # CACHED runs `go test` and reports the skipped tests. It turns vet off, because lint-vet runs vet. GOTEST is the same

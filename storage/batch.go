@@ -9,6 +9,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -189,7 +190,7 @@ func (b *Batch) Rollback(savepoint int) {
 // failRead fails the batch after a read has failed, and returns the error. Even a caller that mistakes the error for a
 // missing row can then commit nothing.
 func (b *Batch) failRead(verb string, cf int, err error) error {
-	err = fmt.Errorf("storage: %s %s: %w", verb, familyName(cf), err)
+	err = fmt.Errorf("storage: %s %s: %w", verb, rocks.FamilyName(cf), err)
 	b.fail(err)
 	return err
 }
@@ -235,7 +236,7 @@ func (b *Batch) get(cf int, key []byte) ([]byte, error) {
 	case written:
 		return b.value(&own), nil
 	}
-	v, err := b.db.n.get(cf, nil, key, b.valueBuf)
+	v, err := b.db.rocks.Get(cf, nil, key, b.valueBuf)
 	if err != nil {
 		return nil, b.failRead("read", cf, err)
 	}
@@ -350,10 +351,10 @@ func (b *Batch) writeRows(at uint64) {
 		b.rep.b = slices.Grow(b.rep.b, b.encodedBytes()) // growing by appends would leave several copies as garbage
 	}
 	for cf := range b.overlays {
-		o, id := &b.overlays[cf], b.db.n.families[cf].id
+		o, id := &b.overlays[cf], b.db.rocks.FamilyID(cf)
 		for _, t := range o.ranges {
 			b.rep.deleteRange(id, t.lo, t.hi)
-			b.rep.ranges[cf]++
+			b.rep.deletions.Ranges[cf]++
 		}
 		for _, rowIndex := range o.between(nil, nil) {
 			r := &o.rows[rowIndex]
@@ -371,7 +372,7 @@ func (b *Batch) writeRows(at uint64) {
 				b.rep.put(id, key, b.value(r))
 			} else {
 				b.rep.delete(id, key)
-				b.rep.deletions.add(cf, key)
+				b.rep.deletions.Add(cf, key)
 			}
 		}
 	}
@@ -400,16 +401,16 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 	}
 	o := &b.overlays[cf]
 	own := o.between(lo, hi)
-	sc := b.db.n.newScan(cf, nil, lo, hi, 0, b.scanBuf)
-	b.scanBuf = sc.buf
-	defer sc.close()
+	sc := b.db.rocks.NewScan(cf, nil, lo, hi, 0, b.scanBuf)
+	b.scanBuf = sc.Buf
+	defer sc.Close()
 	more := true
 	var err error
-	dbKey, dbValue, dbOK := sc.next()
+	dbKey, dbValue, dbOK := sc.Next()
 	for more && err == nil {
 		switch {
-		case !dbOK && sc.err != nil: // first, because the batch's next row may follow rows that weren't read
-			return b.failRead("scan", cf, sc.err)
+		case !dbOK && sc.Err != nil: // first, because the batch's next row may follow rows that weren't read
+			return b.failRead("scan", cf, sc.Err)
 		case len(own) > 0 && (!dbOK || o.rows[own[0]].key <= string(dbKey)):
 			key := []byte(o.rows[own[0]].key)
 			own = own[1:]
@@ -418,7 +419,7 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 				continue // the database may have a row for the key
 			}
 			if dbOK && string(key) == string(dbKey) {
-				dbKey, dbValue, dbOK = sc.next()
+				dbKey, dbValue, dbOK = sc.Next()
 			}
 			if r.state == written {
 				more, err = fn(key, b.value(&r))
@@ -427,7 +428,7 @@ func (b *Batch) scanMerged(cf int, lo, hi []byte, fn func(key, value []byte) (bo
 			if o.lookup(dbKey).state != deleted { // a range deletion in this batch may cover the row
 				more, err = fn(dbKey, dbValue)
 			}
-			dbKey, dbValue, dbOK = sc.next()
+			dbKey, dbValue, dbOK = sc.Next()
 		default:
 			return nil
 		}

@@ -5,8 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/linxGnu/grocksdb"
-
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -30,7 +29,7 @@ func readAll(t *testing.T, db *DB, collection, id string) {
 
 func detailOf(t *testing.T, db *DB) Detail {
 	t.Helper()
-	d, err := db.Detail()
+	d, err := db.rocks.Detail()
 	must(t, err)
 	return d
 }
@@ -46,7 +45,7 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 	statistics := func() (Detail, Counters) { return detailOf(t, db), shared.Stats().Counters }
 	// RocksDB also compacts when a view is closed, to drop what was kept for it.
 	for cf := range familyCount {
-		must(t, db.n.db.SetOptionsCF(db.n.families[cf].h, []string{"disable_auto_compactions"}, []string{"true"}))
+		must(t, db.rocks.SetOption(cf, "disable_auto_compactions", "true"))
 	}
 	const vectors = 100 * 4 * 1024
 	commit(t, db, func(b *Batch) {
@@ -70,7 +69,7 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 		d.TableReaderBytes == 0 {
 		t.Errorf("after a read: %+v %+v", d, c)
 	}
-	if c.CompactionWrittenBytes != 0 || d.Stalls != (Stalls{}) || c.BlockAddFailures != 0 || c.StallMicros != 0 {
+	if c.CompactionWrittenBytes != 0 || d.Stalls != (rocks.Stalls{}) || c.BlockAddFailures != 0 || c.StallMicros != 0 {
 		t.Errorf("before a compaction: %+v %+v", d, c)
 	}
 
@@ -88,7 +87,7 @@ func TestStatisticsFollowWhatHappens(t *testing.T) {
 	commit(t, db, func(b *Batch) { newDocument(t, b, newCollection(t, b, "c2"), "d", snippet.Owner{}, 10, 0) })
 	must(t, db.Flush())
 	for cf := range familyCount {
-		db.n.db.CompactRangeCF(db.n.families[cf].h, grocksdb.Range{})
+		must(t, db.rocks.CompactFamily(cf, 0))
 	}
 	d, c = statistics()
 	if c.CompactionReadBytes == 0 || c.CompactionWrittenBytes == 0 || d.LevelFiles[0] != 0 ||

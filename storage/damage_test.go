@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/internal/faulttest"
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -111,10 +113,11 @@ func layeredDB(t *testing.T) string {
 	must(t, db.words.Purge(t.Context())) // waits for the segments
 	must(t, db.Flush())
 	for cf := range familyCount {
-		must(t, db.n.compactRange(cf, keyRange{}))
+		must(t, db.rocks.CompactRange(cf, nil, nil))
 	}
-	if files := db.n.db.GetPropertyCF("rocksdb.num-files-at-level6", db.n.families[cfDocs].h); files < "2" {
-		t.Fatalf("the documents are in %s files of the last level", files)
+	isElsewhere := func(f rocks.File) bool { return rocks.FamilyOf(&f) != cfDocs || f.Level != Levels-1 }
+	if files := slices.DeleteFunc(db.rocks.Files(), isElsewhere); len(files) < 2 {
+		t.Fatalf("the documents are in %d files of the last level", len(files))
 	}
 	commit(t, db, func(b *Batch) {
 		for _, i := range []int{0, 30, 31, 77} {
@@ -148,16 +151,16 @@ func withCopy(t *testing.T, original string, fn func(db *DB)) {
 }
 
 // digestOfRows scans a column family, and returns the number and a hash of its rows.
-func digestOfRows(n *native, cf, direction int) (string, error) {
-	sc := n.newScan(cf, nil, nil, nil, direction|scanPast, nil)
-	defer sc.close()
+func digestOfRows(n *rocks.DB, cf, direction int) (string, error) {
+	sc := n.NewScan(cf, nil, nil, nil, direction|scanPast, nil)
+	defer sc.Close()
 	hash := xxhash.New()
 	rows := 0
-	for key, value, ok := sc.next(); ok; key, value, ok = sc.next() {
+	for key, value, ok := sc.Next(); ok; key, value, ok = sc.Next() {
 		fmt.Fprintf(hash, "%d %s%s", len(key), key, value)
 		rows++
 	}
-	return fmt.Sprintf("%d rows with the hash %x", rows, hash.Sum64()), sc.err
+	return fmt.Sprintf("%d rows with the hash %x", rows, hash.Sum64()), sc.Err
 }
 
 // RocksDB swallows some read errors during a scan, and silently skips the rest of that level's rows (see
@@ -170,7 +173,7 @@ func TestAScanWithAFailedReadIsCompleteOrFails(t *testing.T) {
 	dir := layeredDB(t)
 	for _, cf := range []int{cfDocs, cfSnippetMeta, cfVectors} {
 		for _, direction := range []int{0, scanReverse} {
-			want, err := digestOfRows(openDB(t, dir, o).n, cf, direction)
+			want, err := digestOfRows(openDB(t, dir, o).rocks, cf, direction)
 			must(t, err)
 			eachFault(t, allFaults, 7, func(fault faulttest.Fault) bool {
 				shared := newShared(t, o)
@@ -178,9 +181,9 @@ func TestAScanWithAFailedReadIsCompleteOrFails(t *testing.T) {
 				must(t, err)
 				defer func() { must(t, db.Close()) }()
 				return fault.During(dir, func() {
-					if got, err := digestOfRows(db.n, cf, direction); err == nil && got != want {
+					if got, err := digestOfRows(db.rocks, cf, direction); err == nil && got != want {
 						t.Errorf("%s, direction %d, %+v: no error, and %s instead of %s",
-							familyName(cf), direction, fault, got, want)
+							rocks.FamilyName(cf), direction, fault, got, want)
 					}
 				})
 			})
@@ -328,7 +331,7 @@ func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {
 			return "", err
 		}
 		for cf := range cfWords {
-			digest, failed := digestOfRows(db.n, cf, 0)
+			digest, failed := digestOfRows(db.rocks, cf, 0)
 			digests += digest + "\n"
 			err = errors.Join(err, failed)
 		}
@@ -342,11 +345,10 @@ func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {
 		db := openCopy(t, dir)
 		var failed error
 		hit := fault.During(db.dir, func() {
-			p := &purge{DB: db}
 			failed = errors.Join(
-				p.compactFamily(cfDocs, 1),
-				p.compactFamily(cfSnippetMeta, 1),
-				p.compactFamily(cfVectors, 1),
+				db.rocks.CompactFamily(cfDocs, 1),
+				db.rocks.CompactFamily(cfSnippetMeta, 1),
+				db.rocks.CompactFamily(cfVectors, 1),
 			)
 		})
 		b := db.NewBatch()
@@ -395,16 +397,16 @@ func TestABatchWithAFailedReadIsNotCommitted(t *testing.T) {
 
 func TestDamageIsAReadThatFailsAgain(t *testing.T) {
 	dir := layeredDB(t)
-	for name, read := range map[string]func(n *native) error{
-		"point read": func(n *native) error {
-			_, err := n.get(cfDocs, nil, appendDocumentKey(nil, 1, "d050"), nil)
+	for name, read := range map[string]func(n *rocks.DB) error{
+		"point read": func(n *rocks.DB) error {
+			_, err := n.Get(cfDocs, nil, appendDocumentKey(nil, 1, "d050"), nil)
 			return err
 		},
-		"scan": func(n *native) error {
+		"scan": func(n *rocks.DB) error {
 			_, err := digestOfRows(n, cfDocs, 0)
 			return err
 		},
-		"reverse scan": func(n *native) error {
+		"reverse scan": func(n *rocks.DB) error {
 			_, err := digestOfRows(n, cfDocs, scanReverse)
 			return err
 		},
@@ -419,7 +421,7 @@ func TestDamageIsAReadThatFailsAgain(t *testing.T) {
 			}
 			faulttest.Fault{Kind: faulttest.Read, Lasting: true}.During(db.dir, func() {
 				must(t, st.Damage()) // nothing has failed yet
-				if read(db.n) == nil {
+				if read(db.rocks) == nil {
 					t.Errorf("the %s succeeds", name)
 				}
 				if err := st.Damage(); err == nil || !strings.Contains(err.Error(), "Input/output error") {
@@ -432,21 +434,5 @@ func TestDamageIsAReadThatFailsAgain(t *testing.T) {
 				t.Errorf("%s: %d errors are reported during the fault, and %d after it", name, during, after)
 			}
 		})
-	}
-}
-
-func TestAFailedReadIsAnnounced(t *testing.T) {
-	shared := newShared(t, small())
-	db, err := Open(t.TempDir(), small(), shared)
-	must(t, err)
-	defer db.Close()
-	if len(shared.ReadFailed()) != 0 {
-		t.Fatal("a failed read is announced before there is one")
-	}
-	for range 2 { // the second must not block, although nobody receives
-		db.n.noteFailedGet(cfMeta, "key")
-	}
-	if len(shared.ReadFailed()) != 1 {
-		t.Error("the failed read is not announced")
 	}
 }

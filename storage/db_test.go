@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -94,7 +95,7 @@ func TestUnknownFormatsAndDamageAreRefused(t *testing.T) {
 			must(t, err)
 			w := newRep(nil)
 			c.damage(&w)
-			must(t, db.n.writeRep(w.bytes()))
+			must(t, db.rocks.WriteRep(w.bytes()))
 			must(t, db.Close())
 			if _, err := Open(dir, o, s); !errors.Is(err, c.want) {
 				t.Errorf("Open: %v, want %v", err, c.want)
@@ -329,29 +330,13 @@ func TestCloseWaitsForViewsAndBatches(t *testing.T) {
 	}
 	v.Close()
 	// Otherwise the end of the process does this.
-	db.jamWatcher.stop()
-	db.n.close()
+	db.stopJamWatcher()
+	db.rocks.Close()
 }
 
-// TestStatsFollowTheDatabase also checks that the linked RocksDB has every property that Stats
-// reads.
+// TestStatsFollowTheDatabase compares the statistics before and after a flush.
 func TestStatsFollowTheDatabase(t *testing.T) {
 	db := openDB(t, t.TempDir(), small())
-	for _, name := range []string{"is-write-stopped", "actual-delayed-write-rate", "num-running-compactions",
-		"num-running-flushes",
-		"background-errors", "num-snapshots", "oldest-snapshot-time"} {
-		if _, ok := db.n.db.GetIntProperty("rocksdb." + name); !ok {
-			t.Errorf("RocksDB has no property %s", name)
-		}
-	}
-	for _, name := range []string{"num-immutable-mem-table", "cur-size-all-mem-tables",
-		"estimate-pending-compaction-bytes",
-		"live-sst-files-size", "live-blob-file-size", "estimate-num-keys", "live-blob-file-garbage-size",
-		"estimate-table-readers-mem"} {
-		if _, ok := db.n.db.GetIntPropertyCF("rocksdb."+name, db.n.families[cfVectors].h); !ok {
-			t.Errorf("RocksDB has no property %s", name)
-		}
-	}
 	commit(t, db, func(b *Batch) {
 		c := newCollection(t, b, "c")
 		newDocument(t, b, c, "d", snippet.Owner{}, 100, 1024)
@@ -382,14 +367,13 @@ func TestPressureIsThatOfTheClosestLimit(t *testing.T) {
 	o := small()
 	o.Overrides = map[string]string{"level0_slowdown_writes_trigger": "4", "level0_file_num_compaction_trigger": "4"}
 	db := openDB(t, t.TempDir(), o)
-	l := db.limits
 	for _, c := range []struct {
 		f    FamilyStats
 		want float64
 	}{{FamilyStats{}, 0}, {FamilyStats{L0Files: 4}, 1}, {FamilyStats{L0Files: 2}, 0.5}, {FamilyStats{ImmutableMemtables: 3}, 1},
 		{FamilyStats{L0Files: 3}, 0.5}, // too few for a compaction
 		{FamilyStats{PendingBytes: 8 << 30}, 1}} {
-		if got := l.pressure(cfDocs, c.f, 0); got != c.want {
+		if got := db.rocks.Pressure(cfDocs, c.f); got != c.want {
 			t.Errorf("pressure of %+v is %v, want %v", c.f, got, c.want)
 		}
 	}
@@ -400,13 +384,13 @@ func TestPressureReachesOneBeforeTheLastMemtableIsFull(t *testing.T) {
 	o.Overrides = map[string]string{"write_buffer_size": "2MiB"}
 	db := openDB(t, t.TempDir(), o)
 	pressure := func(immutable uint64) float64 {
-		return db.limits.pressure(cfDocs, FamilyStats{ImmutableMemtables: immutable}, db.memtableFill(cfDocs))
+		return db.rocks.Pressure(cfDocs, FamilyStats{ImmutableMemtables: immutable})
 	}
 	if got := pressure(2); got > 0.7 {
 		t.Errorf("with an empty last memtable, the pressure is %v", got)
 	}
 	putPadded(t, db, "c", 1, 600<<10)
-	if last, earlier := pressure(2), pressure(1); last != 1 || earlier > harmlessPressure {
+	if last, earlier := pressure(2), pressure(1); last != 1 || earlier > rocks.HarmlessPressure {
 		t.Errorf("with 600 KiB in the last memtable, the pressure is %v, and in the one before %v", last, earlier)
 	}
 }

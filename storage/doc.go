@@ -23,8 +23,8 @@
 //	page, err := view.Documents(ctx, collection.ID, snippet.ListQuery{})
 //	view.Close()
 //
-// The package needs cgo and RocksDB 7 (Debian 12: librocksdb-dev); all C
-// memory is made and freed in native.go. Layout, invariants and decisions are
+// The package needs cgo and RocksDB 7 (Debian 12: librocksdb-dev), which it
+// calls through internal/rocks. Layout, invariants and decisions are
 // in DESIGN.md, and README.md says which files make up each part.
 //
 // # A new field of a document
@@ -40,11 +40,9 @@
 //     PutDocument and DeleteDocument (batch_docs.go). Read them in list.go, with cursor.go, or in candidateIDs
 //     (search_select.go).
 //
-// # A new step in a slot's migration
+// # A new kind of row in a slot's migration
 //
 // A new kind of row needs a key in keys.go, a line in the table of DESIGN.md, and a scan in migrate.go that can go on
 // from a cursor, like View.EachIDEntry. Make it a kind of listing: Batch.DeleteCollection and the state checksum then
 // cover it.
 package storage
-
-import _ "github.com/snipdb/snipdb/storage/requires-gcc-and-rocksdb-7.8" // says so if they are missing

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -11,7 +12,7 @@ var (
 	// ErrCorrupt means that a file, row or key is not what was written.
 	ErrCorrupt = snippet.ErrCorrupt
 	// ErrClosed means that the database, view or batch is closed.
-	ErrClosed = errors.New("closed")
+	ErrClosed = rocks.ErrClosed
 	// ErrFormat means that the directory is no database of snipdb.
 	ErrFormat = errors.New("the data has no format that snipdb knows")
 	// ErrLevel means that the data has a higher format level than this release knows.

@@ -259,20 +259,20 @@ func (r *feedReader) readRows(ctx context.Context) error {
 	from := r.out.From
 	lo, hi := changeRows.after(r.coll, r.owner, from.After)
 	changes := r.scan(cfListing, lo, hi, 0)
-	defer changes.close()
+	defer changes.Close()
 	if from.After.Index <= from.Start {
 		// The consumer has never seen the documents that were deleted before it began, so it skips their tombstones.
 		from.After = feed.EndOf(from.Start)
 	}
 	lo, hi = tombstoneRows.after(r.coll, r.owner, from.After)
 	tombstones := r.scan(cfListing, lo, hi, 0)
-	defer tombstones.close()
+	defer tombstones.Close()
 
-	changeKey, id, hasChange := changes.next()
-	tombstoneKey, value, hasTombstone := tombstones.next()
+	changeKey, id, hasChange := changes.Next()
+	tombstoneKey, value, hasTombstone := tombstones.Next()
 	for {
 		// A failed scan looks like one that has ended, and the other scan must not go on past its rows.
-		for _, err := range []error{scanError(cfListing, changes), scanError(cfListing, tombstones), ctx.Err()} {
+		for _, err := range []error{changes.Failure(), tombstones.Failure(), ctx.Err()} {
 			if err != nil {
 				return err
 			}
@@ -293,10 +293,10 @@ func (r *feedReader) readRows(ctx context.Context) error {
 		var err error
 		if changeIsNext {
 			err = r.addDocument(ctx, string(id))
-			changeKey, id, hasChange = changes.next()
+			changeKey, id, hasChange = changes.Next()
 		} else {
 			err = r.addDeletion(ctx, tombstoneKey, value)
-			tombstoneKey, value, hasTombstone = tombstones.next()
+			tombstoneKey, value, hasTombstone = tombstones.Next()
 		}
 		if err != nil {
 			return err

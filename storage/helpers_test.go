@@ -14,8 +14,11 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
+
+const gib = 1 << 30
 
 // TestMain fails the package if a test leaves a C object or a goroutine behind.
 func TestMain(m *testing.M) {
@@ -39,7 +42,7 @@ func TestMain(m *testing.M) {
 
 // small returns options for tests, with little memory and short waits.
 func small() Options {
-	return Options{Profile: Small, MemoryBytes: minMemoryBytes, CloseTimeout: 10 * time.Second}
+	return Options{Profile: Small, MemoryBytes: rocks.MinMemoryBytes, CloseTimeout: 10 * time.Second}
 }
 
 func newShared(tb testing.TB, o Options) *Shared {

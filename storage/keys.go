@@ -10,43 +10,17 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
-
-// The column families, as indexes of familyNames. RocksDB has its own numbers.
-const (
-	cfMeta = iota
-	cfDocs
-	cfListing
-	cfIdempotency
-	cfSnippetMeta
-	cfText
-	cfVectors
-	cfWords
-	familyCount
-)
-
-// familyNames are the names in RocksDB. Every RocksDB database has a family "default", which is
-// used for meta.
-var familyNames = [familyCount]string{
-	"default", "docs", "listing", "idempotency", "snippet_meta", "snippet_text", "embeddings", "words",
-}
 
 // Families returns the names of the column families, in the order of View.Dump.
 func Families() []string {
 	names := make([]string, familyCount)
 	for cf := range names {
-		names[cf] = familyName(cf)
+		names[cf] = rocks.FamilyName(cf)
 	}
 	return names
-}
-
-// familyName returns the name of a family as users see it.
-func familyName(cf int) string {
-	if cf == cfMeta {
-		return "meta"
-	}
-	return familyNames[cf]
 }
 
 // The first byte of a key in meta and in idempotency.

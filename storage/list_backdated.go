@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -95,27 +96,27 @@ func (s session) listingRows(
 	}
 	return func(yield func(key, value []byte) bool) {
 		backdated := s.scan(cfListing, inOther(lo), inOther(hi), flags)
-		defer backdated.close()
-		otherKey, otherValue, more := backdated.next()
+		defer backdated.Close()
+		otherKey, otherValue, more := backdated.Next()
 		var renamed []byte
 		// catchUp yields the backdated rows that come before key, or all remaining ones if key is nil. It reports
 		// whether the scan should continue.
 		catchUp := func(key []byte) bool {
-			for ; more; otherKey, otherValue, more = backdated.next() {
+			for ; more; otherKey, otherValue, more = backdated.Next() {
 				renamed = append(renamed[:0], otherKey...)
 				renamed[kindOffset] = kind
 				if key != nil && direction*bytes.Compare(renamed, key) > 0 {
 					return true
 				}
 				if err := ctx.Err(); err != nil {
-					*failed = fmt.Errorf("storage: scan %s: %w", familyName(cfListing), err)
+					*failed = fmt.Errorf("storage: scan %s: %w", rocks.FamilyName(cfListing), err)
 					return false
 				}
 				if !yield(renamed, otherValue) {
 					return false
 				}
 			}
-			*failed = scanError(cfListing, backdated)
+			*failed = backdated.Failure()
 			return *failed == nil
 		}
 		for key, value := range s.rows(ctx, cfListing, lo, hi, flags, failed) {

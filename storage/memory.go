@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/search/textindex"
 )
 
@@ -57,11 +58,11 @@ func (st *Store) SetMemoryLimits(l MemoryLimits) error {
 		return err
 	}
 	st.memoryLimits = &l
-	blocks := scaled(int64(r.value("block_cache_bytes", -1).num), l.CacheShare, minBlockCacheBytes)
+	blocks := scaled(int64(r.Number("block_cache_bytes", -1)), l.CacheShare, minBlockCacheBytes)
 	// Memtables shrink only once CacheShare is below 0.5, because smaller memtables make more files to compact.
 	memtableShare := min(2*l.CacheShare, 1)
-	memtables := scaled(int64(r.value("write_buffer_manager_bytes", -1).num), memtableShare, minMemtableBytes)
-	st.shared.resize(blocks, memtables)
+	memtables := scaled(int64(r.Number("write_buffer_manager_bytes", -1)), memtableShare, minMemtableBytes)
+	st.shared.Resize(blocks, memtables)
 	db, release := st.DB()
 	defer release()
 	if db != nil {
@@ -105,17 +106,12 @@ func (db *DB) resizeMemtables(o Options) {
 	const name = "write_buffer_size"
 	r, _ := o.resolve() // SetMemoryLimits has validated the options
 	for cf := range familyCount {
-		if err := db.setOption(cf, name, r.value(name, cf).rocks); err != nil {
-			db.log.Warn("can't resize the memtables", "component", "storage", "family", familyName(cf), "err", err)
+		if err := db.rocks.SetOption(cf, name, r.Text(name, cf)); err != nil {
+			db.log.Warn("can't resize the memtables", "component", "storage", "family", rocks.FamilyName(cf),
+				"err", err)
 		}
 	}
-	db.noteMemtableSizes(r)
-}
-
-func (db *DB) noteMemtableSizes(r *resolved) {
-	for cf := range familyCount {
-		db.memtableBytes[cf].Store(int64(r.value("write_buffer_size", cf).num))
-	}
+	db.rocks.NoteMemtableSizes(r)
 }
 
 // scaled returns share*limit, but at least floor. A limit that is already below floor is returned unchanged.

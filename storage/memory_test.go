@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -31,7 +32,7 @@ func TestMemoryLimitsChangeNoResult(t *testing.T) {
 	want := search()
 	limits := []MemoryLimits{{CacheShare: 0.5, IndexShare: 1}, {IndexShare: 1}, {}, {CacheShare: 1, IndexShare: 1}}
 	for _, l := range limits {
-		l.MemoryBytes = minMemoryBytes
+		l.MemoryBytes = rocks.MinMemoryBytes
 		must(t, st.SetMemoryLimits(l))
 		if got := search(); len(got) == 0 || !slices.Equal(got, want) {
 			t.Errorf("%+v: found %v, want %v", l, got, want)
@@ -43,7 +44,7 @@ func TestMemoryLimitsChangeNoResult(t *testing.T) {
 			eventually(t, "no postings are cached", func() bool { return db.words.Stats().WordCacheBytes == 0 })
 		}
 		capacity := st.shared.Stats().BlockCacheCapacityBytes
-		if capacity != uint64(max(l.CacheShare*minMemoryBytes/2, minBlockCacheBytes)) {
+		if capacity != uint64(max(l.CacheShare*rocks.MinMemoryBytes/2, minBlockCacheBytes)) {
 			t.Errorf("%+v: the block cache may take %d bytes", l, capacity)
 		}
 	}
@@ -63,15 +64,15 @@ func TestAnInstalledDatabaseKeepsTheMemoryLimits(t *testing.T) {
 // A merge of segments writes more than all memtables of a small node hold.
 func TestABusyColumnFamilyDoesNotFlushTheOthers(t *testing.T) {
 	st := openStore(t, t.TempDir(), Options{})
-	must(t, st.SetMemoryLimits(MemoryLimits{MemoryBytes: minMemoryBytes, CacheShare: 0.5}))
+	must(t, st.SetMemoryLimits(MemoryLimits{MemoryBytes: rocks.MinMemoryBytes, CacheShare: 0.5}))
 	db, release := st.DB()
 	defer release()
 	embed(t, db, "c", 1, 1, 4)
 	for i := range 40 {
 		putWords(t, db, map[string][]byte{wordsKey(9, fmt.Sprint(i)): make([]byte, mib)})
-		eventually(t, "the flush has ended", func() bool { return db.familyStats(cfWords).ImmutableMemtables == 0 })
+		eventually(t, "the flush has ended", func() bool { return db.rocks.FamilyStats(cfWords).ImmutableMemtables == 0 })
 	}
-	if words, docs := db.fileBytes(cfWords), db.fileBytes(cfDocs); words == 0 || docs > 0 {
+	if words, docs := db.rocks.FileBytes(cfWords), db.rocks.FileBytes(cfDocs); words == 0 || docs > 0 {
 		t.Errorf("the text index has %d bytes in files, and the documents have %d", words, docs)
 	}
 }
@@ -88,7 +89,7 @@ func TestCompactionsLeaveTheVectorsInTheirFiles(t *testing.T) {
 			put(t, b, c, fmt.Sprint("high", i), snippet.Owner{Type: "zzzzzzzz", ID: "z"}, 1, 256)
 		})
 		must(t, db.Flush())
-		eventually(t, "level 0 is compacted", func() bool { return db.familyStats(cfVectors).L0Files < 4 })
+		eventually(t, "level 0 is compacted", func() bool { return db.rocks.FamilyStats(cfVectors).L0Files < 4 })
 	}
 	if _, err := os.Stat(oldest); err != nil {
 		t.Errorf("a file without garbage was rewritten: %v", err)

@@ -10,26 +10,12 @@ import (
 	"math/bits"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/linxGnu/grocksdb"
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 )
-
-// TestGrocksdbLayout checks what handle relies on: the first field of grocksdb's objects is the C
-// pointer.
-func TestGrocksdbLayout(t *testing.T) {
-	for _, v := range []any{grocksdb.DB{}, grocksdb.Options{}, grocksdb.BlockBasedTableOptions{},
-		grocksdb.ColumnFamilyHandle{},
-		grocksdb.ReadOptions{}, grocksdb.WriteOptions{}, grocksdb.Snapshot{}} {
-		f := reflect.TypeOf(v).Field(0)
-		if f.Name != "c" || f.Type.Kind() != reflect.Pointer || f.Offset != 0 {
-			t.Errorf("the first field of %T is %s %s: adapt handle in native.go", v, f.Name, f.Type)
-		}
-	}
-}
 
 // The server is a single file: it needs no library that a system may lack, and RocksDB's functions
 // call each other directly.
@@ -83,7 +69,7 @@ func TestScanReadsAllRowsInOrder(t *testing.T) {
 		for i := range n {
 			value := fmt.Sprint(i)
 			if i%100 == 7 {
-				value = strings.Repeat("x", 3*scanBufBytes+i)
+				value = strings.Repeat("x", 3*rocks.ScanBufBytes+i)
 			}
 			b.PutSystem(fmt.Sprintf("k%04d", i), []byte(value))
 		}
@@ -91,24 +77,24 @@ func TestScanReadsAllRowsInOrder(t *testing.T) {
 	for _, c := range []struct{ from, to int }{{0, n}, {0, 0}, {5, 6}, {0, 17}, {900, n}, {7, 8}} {
 		for _, flags := range []int{0, scanReverse, scanPast} {
 			lo, hi := appendSystemKey(nil, fmt.Sprintf("k%04d", c.from)), appendSystemKey(nil, fmt.Sprintf("k%04d", c.to))
-			sc := db.n.newScan(cfMeta, nil, lo, hi, flags, nil)
+			sc := db.rocks.NewScan(cfMeta, nil, lo, hi, flags, nil)
 			for i := c.from; i < c.to; i++ {
 				want := i
 				if flags&scanReverse != 0 {
 					want = c.to - 1 - (i - c.from)
 				}
-				key, value, ok := sc.next()
+				key, value, ok := sc.Next()
 				if !ok || string(key[1:]) != fmt.Sprintf("k%04d", want) {
-					t.Fatalf("[%d, %d) flags %d: row %q, want %d (%v)", c.from, c.to, flags, key, want, sc.err)
+					t.Fatalf("[%d, %d) flags %d: row %q, want %d (%v)", c.from, c.to, flags, key, want, sc.Err)
 				}
-				if want%100 == 7 && len(value) != 3*scanBufBytes+want {
+				if want%100 == 7 && len(value) != 3*rocks.ScanBufBytes+want {
 					t.Fatalf("the large value of row %d has %d bytes", want, len(value))
 				}
 			}
-			if key, _, ok := sc.next(); ok || sc.err != nil {
-				t.Fatalf("[%d, %d) flags %d: one more row %q, or %v", c.from, c.to, flags, key, sc.err)
+			if key, _, ok := sc.Next(); ok || sc.Err != nil {
+				t.Fatalf("[%d, %d) flags %d: one more row %q, or %v", c.from, c.to, flags, key, sc.Err)
 			}
-			sc.close()
+			sc.Close()
 		}
 	}
 }
@@ -134,33 +120,33 @@ func TestReadsWithAFullBlockCache(t *testing.T) {
 	})
 	must(t, db.Flush())
 	// Each iterator pins a block. Enough of them fill the cache.
-	var pins []*scan
+	var pins []*rocks.Scan
 	for i := 0; i < n; i += 8 {
 		pins = append(pins,
-			db.n.newScan(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil, scanKeysOnly, nil))
+			db.rocks.NewScan(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil, scanKeysOnly, nil))
 	}
 	if stats := s.Stats(); stats.BlockCachePinnedBytes < stats.BlockCacheCapacityBytes {
 		t.Errorf("the cache isn't full: %+v", stats)
 	}
 	for i := range n {
-		v, err := db.n.get(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil)
+		v, err := db.rocks.Get(cfMeta, nil, appendSystemKey(nil, fmt.Sprintf("k%06d", i)), nil)
 		if err != nil || len(v) != 1000 {
 			t.Fatalf("read %d: %d bytes, %v", i, len(v), err)
 		}
 	}
 	for _, flags := range []int{0, scanReverse} {
-		sc := db.n.newScan(cfMeta, nil, []byte{metaSystem}, []byte{metaSystem + 1}, flags, nil)
+		sc := db.rocks.NewScan(cfMeta, nil, []byte{metaSystem}, []byte{metaSystem + 1}, flags, nil)
 		rows := 0
-		for _, _, ok := sc.next(); ok; _, _, ok = sc.next() {
+		for _, _, ok := sc.Next(); ok; _, _, ok = sc.Next() {
 			rows++
 		}
-		if rows != n || sc.err != nil {
-			t.Errorf("the scan (flags %d) gave %d rows, %v", flags, rows, sc.err)
+		if rows != n || sc.Err != nil {
+			t.Errorf("the scan (flags %d) gave %d rows, %v", flags, rows, sc.Err)
 		}
-		sc.close()
+		sc.Close()
 	}
 	for _, p := range pins {
-		p.close()
+		p.Close()
 	}
 	if stats := s.Stats(); stats.BlockCacheBytes > stats.BlockCacheCapacityBytes {
 		t.Errorf("the cache stays above its limit: %+v", stats)

@@ -4,64 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"pgregory.net/rapid"
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 )
-
-// TestProfilesAreValid opens a database with each profile.
-func TestProfilesAreValid(t *testing.T) {
-	for profile := range profileIndex {
-		o := Options{Profile: profile}
-		must(t, o.Validate())
-		for name, v := range o.Effective() {
-			if v.Value == "" || v.Source == "" {
-				t.Errorf("%s: option %s is %q from %q", profile, name, v.Value, v.Source)
-			}
-		}
-		db := openDB(t, t.TempDir(), o)
-		putSystem(t, db, "k", "v")
-		must(t, db.Flush())
-	}
-	for name := range familyDefaults {
-		if _, err := findSpec(name); err != nil {
-			t.Errorf("default of %s: %v", name, err)
-		}
-	}
-}
-
-// TestEveryOptionCanBeOverridden opens a database with another value for every option.
-func TestEveryOptionCanBeOverridden(t *testing.T) {
-	o := small()
-	o.Overrides = map[string]string{}
-	o.OverrideSource = map[string]string{}
-	for _, s := range optionSpecs {
-		v := map[int]string{kindBool: "true", kindFloat: "0.5", kindInt: "8", kindBytes: "8MiB", kindCompression: ""}[s.kind]
-		switch {
-		case s.kind == kindBool && s.def[0] == "true":
-			v = "false"
-		case s.kind == kindCompression:
-			v = "zlib"
-		case strings.HasPrefix(s.name, "level0_s"), s.name == "hard_pending_compaction_bytes_limit":
-			v = map[bool]string{true: "64GiB", false: "50"}[s.kind == kindBytes]
-		case strings.HasPrefix(s.name, "use_direct"):
-			v = "true"
-		}
-		o.Overrides[s.name], o.OverrideSource[s.name] = v, "flag"
-	}
-	o.Overrides["embeddings.min_blob_size"] = "2KiB"
-	must(t, o.Validate())
-	eff := o.Effective()
-	for name, want := range o.Overrides {
-		if got := eff[name]; got.Value != want || (name != "embeddings.min_blob_size" && got.Source != "flag") {
-			t.Errorf("option %s is %+v, want %q from flag", name, got, want)
-		}
-	}
-	if got := eff["embeddings.min_blob_size"].Source; got != "override" {
-		t.Errorf("the source of an override without one is %q", got)
-	}
-	db := openDB(t, t.TempDir(), o)
-	putSystem(t, db, "k", "v")
-	must(t, db.Flush())
-}
 
 func TestInvalidOptionsAreRefused(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -99,14 +43,14 @@ func TestInvalidOptionsAreRefused(t *testing.T) {
 
 func TestMemoryBudgetIsSplitUnlessOverridden(t *testing.T) {
 	eff := Options{MemoryBytes: 1000 << 20}.Effective()
-	if got := eff["block_cache_bytes"]; got != (OptionValue{"500MiB", "memory budget"}) {
+	if got := eff["block_cache_bytes"]; got != (OptionValue{Value: "500MiB", Source: "memory budget"}) {
 		t.Errorf("block cache %+v", got)
 	}
-	if got := eff["write_buffer_manager_bytes"]; got != (OptionValue{"450MiB", "memory budget"}) {
+	if got := eff["write_buffer_manager_bytes"]; got != (OptionValue{Value: "450MiB", Source: "memory budget"}) {
 		t.Errorf("memtables %+v", got)
 	}
 	eff = Options{MemoryBytes: 1000 << 20, Overrides: map[string]string{"block_cache_bytes": "64MiB"}}.Effective()
-	if got := eff["block_cache_bytes"]; got != (OptionValue{"64MiB", "override"}) {
+	if got := eff["block_cache_bytes"]; got != (OptionValue{Value: "64MiB", Source: "override"}) {
 		t.Errorf("block cache %+v", got)
 	}
 	// A general override also replaces the profile's value for a family.
@@ -122,8 +66,12 @@ func TestEffectiveOptionsNameTheirSource(t *testing.T) {
 		OverrideSource: map[string]string{"block_size": "flag"}}
 	eff := o.Effective()
 	for name, want := range map[string]OptionValue{
-		"profile": {"small", "file"}, "memory_bytes": {"128MiB", "environment"}, "block_size": {"8KiB", "flag"},
-		"max_open_files": {"100", "override"}, "block_cache_bytes": {"64MiB", "memory budget"}, "max_background_jobs": {"2", "profile small"},
+		"profile":             {Value: "small", Source: "file"},
+		"memory_bytes":        {Value: "128MiB", Source: "environment"},
+		"block_size":          {Value: "8KiB", Source: "flag"},
+		"max_open_files":      {Value: "100", Source: "override"},
+		"block_cache_bytes":   {Value: "64MiB", Source: "memory budget"},
+		"max_background_jobs": {Value: "2", Source: "profile small"},
 	} {
 		if eff[name] != want {
 			t.Errorf("%s is %+v, want %+v", name, eff[name], want)
@@ -131,27 +79,13 @@ func TestEffectiveOptionsNameTheirSource(t *testing.T) {
 	}
 	// A source without a value is ignored.
 	eff = Options{ProfileSource: "flag", MemorySource: "default"}.Effective()
-	if eff["profile"] != (OptionValue{"default", "default"}) ||
-		eff["memory_bytes"] != (OptionValue{"1GiB", "profile default"}) {
+	if eff["profile"] != (OptionValue{Value: "default", Source: "default"}) ||
+		eff["memory_bytes"] != (OptionValue{Value: "1GiB", Source: "profile default"}) {
 		t.Errorf("unset: %+v and %+v", eff["profile"], eff["memory_bytes"])
 	}
-	for name, v := range (Options{Profile: Large}).Effective() {
+	for name, v := range (Options{Profile: rocks.Large}).Effective() {
 		if v.Source == "" || v.Source == "set" {
 			t.Errorf("%s is from %q", name, v.Source)
-		}
-	}
-}
-
-func TestSizesAreParsedAndFormatted(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		n := rapid.Int64Range(0, 1<<62).Draw(rt, "n") >> rapid.IntRange(0, 62).Draw(rt, "shift")
-		got, err := parseBytes(formatBytes(n))
-		noErr(rt, err)
-		equal(rt, "size", got, n)
-	})
-	for text, want := range map[string]int64{"1k": 1 << 10, " 2 MiB ": 2 << 20, "3G": 3 << 30, "12": 12, "7b": 7} {
-		if got, err := parseBytes(text); err != nil || got != want {
-			t.Errorf("parseBytes(%q) = %d, %v, want %d", text, got, err, want)
 		}
 	}
 }

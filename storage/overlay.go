@@ -7,6 +7,7 @@ import (
 	"sort"
 	"strings"
 
+	"github.com/snipdb/snipdb/storage/internal/reclaim"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -21,10 +22,8 @@ import (
 type rep struct {
 	b     []byte
 	count uint32
-	// deletions is a sample of the deleted keys. It goes to suspects.deleted once the batch is written.
-	deletions deletionSample
-	// ranges counts the range deletions, for suspects.deletedRanges.
-	ranges rangeCounts
+	// deletions goes to the Reclaimer once the batch is written.
+	deletions reclaim.Deletions
 }
 
 // Operation types; the first of each pair is for column family 0.

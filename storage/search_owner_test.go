@@ -92,7 +92,7 @@ func TestATinyOwnerOfALargeCollectionReadsOnlyItsOwnRows(t *testing.T) {
 	var results [2][]string
 	for i, others := range []int{0, 100} {
 		db := openDB(t, t.TempDir(), small())
-		db.limits.largeDocumentBytes = 1
+		db.largeDocumentBytes = 1
 		// Without a cache, each search that uses the segments loads the vocabulary of the collection.
 		reopenWords(t, db, wordsDB{db}, textindex.Options{})
 		commit(t, db, func(b *Batch) {

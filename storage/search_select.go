@@ -52,7 +52,7 @@ func (s session) worthAnIndex(ctx context.Context, coll uint32, owners []snippet
 	if len(owners) == 0 || len(owners) > tinyOwnerDocuments || db.filters.Has(coll) {
 		return true, nil
 	}
-	if db.fileBytes(cfDocs) < db.limits.largeDocumentBytes {
+	if db.rocks.FileBytes(cfDocs) < db.largeDocumentBytes {
 		return true, nil
 	}
 	ids, err := s.ownedIDs(ctx, coll, owners, tinyOwnerDocuments)

@@ -50,12 +50,12 @@ func find(tb testing.TB, db *DB, q snippet.Search) []string {
 func wordsOf(tb testing.TB, db *DB, coll uint32) map[string][]byte {
 	tb.Helper()
 	rows := map[string][]byte{}
-	sc := db.n.newScan(cfWords, nil, appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1), 0, nil)
-	defer sc.close()
-	for key, value, ok := sc.next(); ok; key, value, ok = sc.next() {
+	sc := db.rocks.NewScan(cfWords, nil, appendCollectionPrefix(nil, coll), appendCollectionPrefix(nil, coll+1), 0, nil)
+	defer sc.Close()
+	for key, value, ok := sc.Next(); ok; key, value, ok = sc.Next() {
 		rows[string(key)] = slices.Clone(value)
 	}
-	must(tb, sc.err)
+	must(tb, sc.Err)
 	return rows
 }
 

@@ -6,8 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/linxGnu/grocksdb"
-
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/internal/rowcache"
 	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -33,7 +32,7 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		CacheBytes:      db.opts.postingsBytes(),
 		DeltaBytes:      int(db.opts.deltaBytes()),
 		ReindexesTitles: level >= TitlesLevel,
-		HasRoom:         db.hasRoomForSegment,
+		HasRoom:         db.Reclaimer.HasRoomForSegment,
 		PacksRows:       level >= packedWordsLevel,
 	})
 }
@@ -63,14 +62,14 @@ func (w wordsDB) View() (textindex.View, error) {
 	return wordsView{wordsReader{s}}, nil
 }
 
-func (w wordsDB) Get(key []byte) ([]byte, error) { return w.db.n.get(cfWords, nil, key, nil) }
+func (w wordsDB) Get(key []byte) ([]byte, error) { return w.db.rocks.Get(cfWords, nil, key, nil) }
 
 func (w wordsDB) Content(coll uint32, number uint64) (string, error) {
-	row, err := w.db.n.get(cfText, nil, appendTextKey(nil, coll, number), nil)
+	row, err := w.db.rocks.Get(cfText, nil, appendTextKey(nil, coll, number), nil)
 	return string(cutText(row).content), err
 }
 
-func (w wordsDB) NewRows() textindex.Rows { return &wordRows{n: w.db.n, rep: new(newRep(nil))} }
+func (w wordsDB) NewRows() textindex.Rows { return &wordRows{db: w.db, rep: new(newRep(nil))} }
 
 func (w wordsDB) Hold() (at uint64, release func()) {
 	w.db.commits.Lock()
@@ -79,36 +78,35 @@ func (w wordsDB) Hold() (at uint64, release func()) {
 
 // wordRows are changes of rows of the text index.
 type wordRows struct {
-	n   *native
+	db  *DB
 	rep *rep
 	// dropped are the ranges that rep deletes.
-	dropped []grocksdb.Range
+	dropped []rocks.Range
 }
 
-func (w *wordRows) family() uint32 { return w.n.families[cfWords].id }
+func (w *wordRows) family() uint32 { return w.db.rocks.FamilyID(cfWords) }
 
 func (w *wordRows) Put(key, head, tail []byte) { w.rep.putTwo(w.family(), key, head, tail) }
 func (w *wordRows) Len() int                   { return len(w.rep.b) }
 
 func (w *wordRows) Delete(key []byte) {
 	w.rep.delete(w.family(), key)
-	w.rep.deletions.add(cfWords, key)
+	w.rep.deletions.Add(cfWords, key)
 }
 
 func (w *wordRows) DeleteRange(lo, hi []byte) {
 	w.rep.deleteRange(w.family(), lo, hi)
-	w.rep.ranges[cfWords]++
-	w.dropped = append(w.dropped, grocksdb.Range{Start: slices.Clone(lo), Limit: slices.Clone(hi)})
+	w.rep.deletions.Ranges[cfWords]++
+	w.dropped = append(w.dropped, rocks.Range{Start: slices.Clone(lo), Limit: slices.Clone(hi)})
 }
 
 func (w *wordRows) Write() error {
 	if w.rep.count == 0 {
 		return nil
 	}
-	err := w.n.writeRep(w.rep.bytes())
-	w.n.suspects.deleted(w.rep.deletions)
-	w.n.suspects.deletedRanges(w.rep.ranges)
-	w.n.suspects.dropped(w.dropped)
+	err := w.db.rocks.WriteRep(w.rep.bytes())
+	w.db.Reclaimer.Suspects.Deleted(&w.rep.deletions)
+	w.db.Reclaimer.Suspects.Dropped(w.dropped)
 	w.dropped = nil
 	*w.rep = newRep(w.rep.b)
 	return err
@@ -154,16 +152,16 @@ func (r wordsReader) Get(key []byte) ([]byte, error) { return r.get(cfWords, key
 
 func (r wordsReader) Few(lo, hi []byte, failed *error) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, row []byte) bool) {
-		sc := r.v.db.n.newScan(cfWords, r.v.snap, lo, hi, 0, r.scratch.value)
-		sc.fill = 1 // don't read ahead: the caller may need only one row
+		sc := r.v.db.rocks.NewScan(cfWords, r.v.snap, lo, hi, 0, r.scratch.value)
+		sc.Fill = 1 // don't read ahead: the caller may need only one row
 		defer func() {
-			r.scratch.value = sc.buf
-			sc.close()
+			r.scratch.value = sc.Buf
+			sc.Close()
 		}()
 		for {
-			key, row, ok := sc.next()
+			key, row, ok := sc.Next()
 			if !ok {
-				*failed = scanError(cfWords, sc)
+				*failed = sc.Failure()
 				return
 			}
 			if !yield(key, row) {

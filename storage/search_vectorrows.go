@@ -22,7 +22,7 @@ func (db *DB) vectorOptions() vectorcache.Options {
 	return vectorcache.Options{
 		LimitBytes: db.opts.vectorBytes(),
 		Dir:        db.dir,
-		SpareBytes: db.spareBytes,
+		SpareBytes: db.Reclaimer.SpareBytes,
 		OutOfSpace: OutOfSpace,
 		NewQueue:   db.opts.NewSearchQueue,
 		Log:        db.log.With("component", "storage"),
@@ -139,11 +139,11 @@ func (d vectorDB) Index() uint64 { return d.db.Position().Index }
 
 func (d vectorDB) HasVectors(coll uint32) (bool, error) {
 	r := vectorRange(coll, nil)
-	sc := d.db.n.newScan(cfVectors, nil, r.lo, r.hi, scanKeysOnly, nil)
-	defer sc.close()
-	sc.fill = 1
-	_, _, some := sc.next()
-	return some, scanError(cfVectors, sc)
+	sc := d.db.rocks.NewScan(cfVectors, nil, r.lo, r.hi, scanKeysOnly, nil)
+	defer sc.Close()
+	sc.Fill = 1
+	_, _, some := sc.Next()
+	return some, sc.Failure()
 }
 
 // vectorView is a view as the vector cache sees it.
@@ -343,11 +343,11 @@ func (s session) middle(cf int, r keyRange) ([]byte, error) {
 	ends := [2][]byte{}
 	for i, flags := range []int{scanKeysOnly, scanKeysOnly | scanReverse} {
 		sc := s.scan(cf, r.lo, r.hi, flags)
-		sc.fill = 1
-		key, _, _ := sc.next()
+		sc.Fill = 1
+		key, _, _ := sc.Next()
 		ends[i] = bytes.Clone(key)
-		err := scanError(cf, sc)
-		sc.close()
+		err := sc.Failure()
+		sc.Close()
 		if key == nil || err != nil {
 			return nil, err
 		}

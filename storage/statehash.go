@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -123,9 +124,9 @@ func (b *Batch) oldSum(cf int, key []byte) snippet.Sum {
 	if r := b.overlays[cf].lookup(key); r.state != unknown {
 		return r.sum // zero if it is deleted
 	}
-	v, err := b.db.n.get(cf, nil, key, b.valueBuf)
+	v, err := b.db.rocks.Get(cf, nil, key, b.valueBuf)
 	if err != nil {
-		b.fail(fmt.Errorf("read %s for the state hash: %w", familyName(cf), err))
+		b.fail(fmt.Errorf("read %s for the state hash: %w", rocks.FamilyName(cf), err))
 		return snippet.Sum{}
 	}
 	if v == nil {
@@ -151,7 +152,7 @@ func (b *Batch) collectionSum(id uint32) *collectionSum {
 	a := &b.accounts
 	c := a.colls[id]
 	if c == nil {
-		v, err := b.db.n.get(cfMeta, nil, appendHashKey(b.hashKey[:0], id), b.valueBuf)
+		v, err := b.db.rocks.Get(cfMeta, nil, appendHashKey(b.hashKey[:0], id), b.valueBuf)
 		var sum snippet.Sum
 		if err == nil {
 			sum, err = snippet.ParseSum(v)
@@ -213,7 +214,7 @@ func (b *Batch) Points() []Point {
 
 // writeSums writes the rows of the hash that have changed.
 func (b *Batch) writeSums(had *hashState) {
-	meta := b.db.n.families[cfMeta].id
+	meta := b.db.rocks.FamilyID(cfMeta)
 	var row [snippet.SumBytes]byte
 	if b.accounts.total != had.total {
 		b.rep.put(meta, keyHash, b.accounts.total.Append(row[:0]))

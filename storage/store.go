@@ -261,6 +261,23 @@ func (st *Store) DB() (*DB, func()) {
 	return g.db, func() { once.Do(g.pins.release) }
 }
 
+// withDB calls use with the live database, which stays open meanwhile. verb is for the error of a closed store.
+func withDB[T any](st *Store, verb string, use func(*DB) (T, error)) (none T, _ error) {
+	db, release := st.DB()
+	defer release()
+	if err := db.enter(verb); err != nil {
+		return none, err
+	}
+	defer db.pins.release()
+	return use(db)
+}
+
+// isLive reports whether the store is open, and no snapshot has replaced the database.
+func (st *Store) isLive(db *DB) bool {
+	g := st.current.Load()
+	return g != nil && g.db == db
+}
+
 // View makes a view of the live database. It stays valid if another database is installed.
 func (st *Store) View() (*View, error) {
 	g := st.pin()
@@ -300,9 +317,16 @@ func (st *Store) RocksDBStats() (Stats, error) {
 
 // Detail returns the detailed statistics of the live database.
 func (st *Store) Detail() (Detail, error) {
-	db, release := st.DB()
-	defer release()
-	return db.Detail()
+	return withDB(st, "read properties of", func(db *DB) (Detail, error) { return db.rocks.Detail() })
+}
+
+// Damage repeats the last read that has failed, and returns its error if it fails again.
+func (st *Store) Damage() error {
+	open, err := withDB(st, "check", func(db *DB) (bool, error) { return true, db.rocks.Damage() })
+	if !open { // the store is closed
+		return nil
+	}
+	return err
 }
 
 // Flush writes the memtables of the live database to files.
@@ -477,12 +501,12 @@ const manyUnflushed = 8 << 20
 // for readers, because a slow disk may need minutes, and a supervisor would kill the process meanwhile.
 func (st *Store) flushLast(db *DB) {
 	unflushed := int64(db.Unflushed())
-	if unflushed < manyUnflushed || db.leftBytes() < 3*unflushed || !db.pins.acquire() {
+	if unflushed < manyUnflushed || db.Reclaimer.LeftBytes() < 3*unflushed || !db.pins.acquire() {
 		return
 	}
 	go func() {
 		defer db.pins.release()
-		if err := db.n.flush(); err != nil {
+		if err := db.rocks.Flush(); err != nil {
 			st.log.Warn("can't flush the database, so the next start takes longer", "component", "storage", "err", err)
 		}
 	}()

@@ -401,6 +401,6 @@ func TestCloseDoesNotWaitForASlowDisk(t *testing.T) {
 	}
 	<-db.pins.drained
 	// Otherwise the end of the process does this.
-	db.jamWatcher.stop()
-	db.n.close()
+	db.stopJamWatcher()
+	db.rocks.Close()
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -248,9 +249,9 @@ func (r *verifier) words() error {
 
 // past reads a row without filling the block cache.
 func (r *verifier) past(cf int, key []byte) ([]byte, error) {
-	value, err := r.v.db.n.getWith(r.v.snap.readPast, cf, key, r.scratch.value)
+	value, err := r.v.db.rocks.GetPast(cf, r.v.snap, key, r.scratch.value)
 	if err != nil {
-		return nil, fmt.Errorf("storage: read %s: %w", familyName(cf), err)
+		return nil, fmt.Errorf("storage: read %s: %w", rocks.FamilyName(cf), err)
 	}
 	return value, nil
 }

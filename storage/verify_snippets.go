@@ -7,6 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -68,7 +69,7 @@ func decodeVerifiedSnippet(key, value []byte) (*verifiedSnippet, error) {
 	}
 	meta, err := decodeSnippetMeta(value)
 	if err != nil {
-		where, _ := DescribeKey(familyName(cfSnippetMeta), key)
+		where, _ := DescribeKey(rocks.FamilyName(cfSnippetMeta), key)
 		return nil, fmt.Errorf("%s: %w", where, err)
 	}
 	return &verifiedSnippet{coll: binary.BigEndian.Uint32(key), owner: owner, meta: meta}, nil
@@ -146,7 +147,7 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 				return err
 			}
 			if content := f.content(row); content == nil || xxhash.Sum64(content) != digest {
-				where, _ := DescribeKey(familyName(cfSnippetMeta), metaKey)
+				where, _ := DescribeKey(rocks.FamilyName(cfSnippetMeta), metaKey)
 				r.problem("%s: the %s (%d bytes, there %v) is not the one that was written",
 					where, f.noun, len(content), row != nil)
 				named = true
@@ -166,7 +167,7 @@ func (r *verifier) nameDamage(f contentFamily, rows int64) error {
 	case rows > 0:
 		r.problem("%d %s", rows, f.strays)
 	case !named: // the sums differ although every lookup succeeded, for example because two snippets share a row
-		r.problem("the rows of %s don't match the snippets one to one", familyName(f.cf))
+		r.problem("the rows of %s don't match the snippets one to one", rocks.FamilyName(f.cf))
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -49,13 +50,13 @@ type damage struct {
 }
 
 // cf returns RocksDB's number of a column family.
-func (w *damage) cf(cf int) uint32 { return w.db.n.families[cf].id }
+func (w *damage) cf(cf int) uint32 { return w.db.rocks.FamilyID(cf) }
 
 // swap exchanges the values of two rows.
 func (w *damage) swap(t *testing.T, cf int, keys ...[]byte) {
 	t.Helper()
 	for i, key := range keys {
-		row, err := w.db.n.get(cf, nil, key, nil)
+		row, err := w.db.rocks.Get(cf, nil, key, nil)
 		must(t, err)
 		w.put(w.cf(cf), keys[1-i], row)
 	}
@@ -103,7 +104,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 			w.put(w.cf(cfText), appendTextKey(nil, w.c.ID, 9), []byte("x"))
 		}, "1 texts belong to no snippet"},
 		{"a snippet that names the text of another one", func(w *damage) {
-			row, err := w.db.n.get(cfSnippetMeta, nil, appendSnippetKey(nil, w.c.ID, w.d, 1), nil)
+			row, err := w.db.rocks.Get(cfSnippetMeta, nil, appendSnippetKey(nil, w.c.ID, w.d, 1), nil)
 			must(t, err)
 			w.put(w.cf(cfSnippetMeta), appendSnippetKey(nil, w.c.ID, w.d, 0), row)
 		}, "the rows have the hash"},
@@ -145,7 +146,7 @@ func TestVerifyFindsDamage(t *testing.T) {
 			w := &damage{rep: newRep(nil)}
 			w.db, w.c, w.d = hashedDB(t)
 			row.damage(w)
-			must(t, w.db.n.writeRep(w.bytes()))
+			must(t, w.db.rocks.WriteRep(w.bytes()))
 			r := verifyNow(t, w.db)
 			if r.OK() != (row.says == "") || !strings.Contains(strings.Join(r.Problems, "\n"), row.says) {
 				t.Errorf("%+v; want %q", r, row.says)
@@ -175,9 +176,10 @@ func TestVerifyLooksUpRowsOnlyToNameDamage(t *testing.T) {
 		intact := rowsRead()
 		w := &damage{rep: newRep(nil), db: db}
 		w.put(w.cf(cf), key, appendText(nil, d.ID, 1, "other content"))
-		must(t, db.n.writeRep(w.bytes()))
+		must(t, db.rocks.WriteRep(w.bytes()))
 		if damaged := rowsRead(); intact >= damaged {
-			t.Errorf("%s: %d rows were read while it was intact, and %d after damage", familyName(cf), intact, damaged)
+			t.Errorf("%s: %d rows were read while it was intact, and %d after damage",
+				rocks.FamilyName(cf), intact, damaged)
 		}
 	}
 }

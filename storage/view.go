@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -20,7 +21,7 @@ import (
 // Invariant S4: all reads of a view, and its position, are those of one RocksDB snapshot.
 type View struct {
 	db       *DB
-	snap     *snapshot
+	snap     *rocks.Snapshot
 	position Position
 	// settled is nil if the view was made during a commit.
 	settled *settledState
@@ -46,7 +47,7 @@ func (db *DB) View() (*View, error) {
 		v.position = v.settled.position
 		return v, nil
 	}
-	row, err := db.n.get(cfMeta, v.snap, keyPosition, nil)
+	row, err := db.rocks.Get(cfMeta, v.snap, keyPosition, nil)
 	if err == nil {
 		v.position, err = parsePosition(row)
 	}
@@ -66,7 +67,7 @@ func (v *View) Close() {
 		return
 	}
 	v.mu.Lock()
-	v.db.n.releaseSnapshot(v.snap)
+	v.db.rocks.ReleaseSnapshot(v.snap)
 	v.snap = nil
 	v.mu.Unlock()
 	v.db.pins.release()
@@ -111,9 +112,9 @@ func (s session) end() {
 func (s session) key() []byte { return s.scratch.key[:0] }
 
 func (s session) get(cf int, key []byte) ([]byte, error) {
-	value, err := s.v.db.n.get(cf, s.v.snap, key, s.scratch.value)
+	value, err := s.v.db.rocks.Get(cf, s.v.snap, key, s.scratch.value)
 	if err != nil {
-		return nil, fmt.Errorf("storage: read %s: %w", familyName(cf), err)
+		return nil, fmt.Errorf("storage: read %s: %w", rocks.FamilyName(cf), err)
 	}
 	s.keep(value)
 	return value, nil
@@ -127,8 +128,8 @@ func (s session) keep(value []byte) {
 }
 
 // scan opens a scan of the view's state.
-func (s session) scan(cf int, lo, hi []byte, flags int) *scan {
-	return s.v.db.n.newScan(cf, s.v.snap, lo, hi, flags, nil)
+func (s session) scan(cf int, lo, hi []byte, flags int) *rocks.Scan {
+	return s.v.db.rocks.NewScan(cf, s.v.snap, lo, hi, flags, nil)
 }
 
 // rows yields the rows of a column family with keys in [lo, hi). Key and value are valid until the
@@ -138,15 +139,15 @@ func (s session) rows(
 ) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		sc := s.scan(cf, lo, hi, flags)
-		defer sc.close()
+		defer sc.Close()
 		for n := 0; ; n++ {
 			if n%checkEvery == 0 && ctx.Err() != nil {
-				*failed = fmt.Errorf("storage: scan %s: %w", familyName(cf), ctx.Err())
+				*failed = fmt.Errorf("storage: scan %s: %w", rocks.FamilyName(cf), ctx.Err())
 				return
 			}
-			key, value, ok := sc.next()
+			key, value, ok := sc.Next()
 			if !ok {
-				*failed = scanError(cf, sc)
+				*failed = sc.Failure()
 				return
 			}
 			if !yield(key, value) {
@@ -232,13 +233,6 @@ func (v *View) Collections(after string, limit int) ([]snippet.Collection, error
 		}
 	}
 	return list, err
-}
-
-func scanError(cf int, sc *scan) error {
-	if sc.err != nil {
-		return fmt.Errorf("storage: scan %s: %w", familyName(cf), sc.err)
-	}
-	return nil
 }
 
 // Document returns a document, or nil.
@@ -350,16 +344,16 @@ func (s session) snippetMetas(
 		return metas, nil
 	}
 	sc := s.scan(cfSnippetMeta, appendSnippetKey(nil, coll, d, from), appendSnippetKey(nil, coll, d, to), 0)
-	defer sc.close()
+	defer sc.Close()
 	for i := from; i < to; i++ {
 		if i%checkEvery == 0 {
 			if err := ctx.Err(); err != nil {
 				return nil, fmt.Errorf("storage: read document %s: %w", d.Key(), err)
 			}
 		}
-		row, ok := sc.at(appendSnippetKey(s.key(), coll, d, i))
+		row, ok := sc.At(appendSnippetKey(s.key(), coll, d, i))
 		if !ok {
-			return nil, cmp.Or(scanError(cfSnippetMeta, sc), missingSnippet(d, i))
+			return nil, cmp.Or(sc.Failure(), missingSnippet(d, i))
 		}
 		m, err := decodeSnippetMeta(row)
 		if err != nil {
@@ -402,12 +396,12 @@ func (s session) contents(
 	}
 	first, end := metas[0].Number, metas[len(metas)-1].Number+1
 	texts := s.scan(cfText, appendTextKey(nil, coll, first), appendTextKey(nil, coll, end), 0)
-	defer texts.close()
-	var vectors *scan
+	defer texts.Close()
+	var vectors *rocks.Scan
 	if withVectors && slices.ContainsFunc(metas, func(m *SnippetMeta) bool { return m.Embedded }) {
 		vectors = s.scan(cfVectors, appendVectorKey(nil, space, d.Owner, first),
 			appendVectorKey(nil, space, d.Owner, end), 0)
-		defer vectors.close()
+		defer vectors.Close()
 	}
 	for i, m := range metas {
 		if i%checkEvery == 0 {
@@ -415,14 +409,14 @@ func (s session) contents(
 				return nil, fmt.Errorf("storage: read document %s: %w", d.Key(), err)
 			}
 		}
-		text, ok := texts.at(appendTextKey(s.key(), coll, m.Number))
-		if !ok && texts.err != nil {
-			return nil, scanError(cfText, texts)
+		text, ok := texts.At(appendTextKey(s.key(), coll, m.Number))
+		if !ok && texts.Err != nil {
+			return nil, texts.Failure()
 		}
 		var vector []byte
 		if vectors != nil && m.Embedded {
-			if vector, ok = vectors.at(appendVectorKey(s.key(), space, d.Owner, m.Number)); !ok && vectors.err != nil {
-				return nil, scanError(cfVectors, vectors)
+			if vector, ok = vectors.At(appendVectorKey(s.key(), space, d.Owner, m.Number)); !ok && vectors.Err != nil {
+				return nil, vectors.Failure()
 			}
 		}
 		sn, err := joinSnippet(from+i, m, text, vector, withVectors)
@@ -444,7 +438,7 @@ func (v *View) Dump(ctx context.Context, fn func(cf, key, value []byte) error) e
 	}
 	defer s.end()
 	for cf := range cfWords {
-		name := []byte(familyName(cf))
+		name := []byte(rocks.FamilyName(cf))
 		for key, value := range s.rows(ctx, cf, nil, nil, scanPast, &err) {
 			if cf == cfMeta && (string(key) == string(keyPosition) || string(key) == string(keyFormat)) {
 				continue

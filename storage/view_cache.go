@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
+	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -29,9 +30,9 @@ func (b *Batch) settle(at Position) *settledState {
 
 // newSnapshot takes a RocksDB snapshot. state is nil if a commit was being written meanwhile, because the snapshot may
 // or may not have that one. This works like a seqlock: DB.settled is nil during the write, and new after it.
-func (db *DB) newSnapshot() (snap *snapshot, state *settledState) {
+func (db *DB) newSnapshot() (snap *rocks.Snapshot, state *settledState) {
 	state = db.settled.Load()
-	snap = db.n.newSnapshot()
+	snap = db.rocks.NewSnapshot()
 	if db.settled.Load() != state {
 		return snap, nil
 	}

@@ -75,7 +75,7 @@ func (s *server) prospects() prospects {
 
 // betterThan reports whether an attempt may succeed although one with the earlier prospects was in vain.
 func (p prospects) betterThan(earlier prospects) bool {
-	noticeable := max(int64(diskspace.Noticeable.Of(uint64(p.Mark))), leastGain)
+	noticeable := max(int64(diskspace.Noticeable.Of(uint64(p.Threshold))), leastGain)
 	morePressing := p.Wanted || p.Due && !earlier.Due || p.Stopped && !earlier.Stopped ||
 		p.needsSpace && !earlier.needsSpace
 	return morePressing || p.Left > earlier.Left+noticeable || p.Waste > earlier.Waste+uint64(noticeable)

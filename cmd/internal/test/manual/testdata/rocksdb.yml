@@ -1,4 +1,4 @@
-# What each option in storage/options_table.go means, and how to recognize a bad value.
+# What each option in storage/internal/rocks/options_table.go means, and how to recognize a bad value.
 block_cache_bytes:
   meaning: "cache for uncompressed data, index and filter blocks"
   symptoms: >-

@@ -1,0 +1,3 @@
+package reclaim
+
+import _ "github.com/snipdb/snipdb/storage/teststep" // go test without -run skips the tests of longer steps
