@@ -72,9 +72,6 @@ type Reclaimer struct {
 	compactsAlone atomic.Bool
 	// roomWanted makes the next round of Reclaim compact, whatever its estimate of the waste.
 	roomWanted atomic.Bool
-	// filesReplaced makes the next round of Reclaim ask for a snapshot. Tombstones were compacted on a disk that
-	// is nearly low, and the old snapshot keeps the files that had them.
-	filesReplaced atomic.Bool
 	// turn is the mutex of inTurn.
 	turn *semaphore.Weighted
 	// lastSample is nil until the waste has been sampled.
@@ -98,8 +95,7 @@ func New(n *rocks.DB, o Options) *Reclaimer {
 	return r
 }
 
-// Reclaim implements Store.Reclaim of package storage, and with urgent, Store.ReclaimUrgently. It gives up once isLive
-// returns false.
+// Reclaim implements Store.Reclaim of package storage. It gives up once isLive returns false.
 func (r *Reclaimer) Reclaim(
 	ctx context.Context, snapshot uint64, urgent bool, isLive func() bool,
 ) (again bool, err error) {
@@ -109,7 +105,6 @@ func (r *Reclaimer) Reclaim(
 	}
 	files := r.db.AllFileBytes()
 	wanted := r.roomWanted.Swap(false)
-	filesReplaced := r.filesReplaced.Swap(false)
 	var compact func() error
 	switch {
 	case wanted || r.Jammed.Load() || r.worth(waste.total, files):
@@ -126,7 +121,7 @@ func (r *Reclaimer) Reclaim(
 	default:
 		r.MissingBytes.Store(0)
 		// The database is lean, but the snapshot may still keep much larger files alive.
-		return filesReplaced || r.worth(snapshot-min(snapshot, files), snapshot), nil
+		return r.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
 	stop := r.WatchCompaction(ctx, isLive)
 	defer stop()
@@ -206,7 +201,7 @@ func (r *Reclaimer) worth(waste, total uint64) bool {
 	return waste >= total/wasteShare && waste >= least
 }
 
-// compactAll compacts each column family, as far as there is room. For urgent, see Store.ReclaimUrgently.
+// compactAll compacts each column family, as far as there is room. For urgent, see Reclaim.
 func (r *Reclaimer) compactAll(ctx context.Context, w waste, urgent bool) error {
 	// Choose the floor only once. It depends on the free space, so it would otherwise sink after each compaction.
 	floor := r.reclaimFloor()

@@ -76,7 +76,7 @@ func (w *filled) leaveRoom(bytes int64) {
 
 func (w *filled) reclaims(snapshot uint64, want bool, percent uint64) {
 	w.t.Helper()
-	again, err := w.Reclaim(w.t.Context(), snapshot)
+	again, err := w.Reclaim(w.t.Context(), snapshot, false)
 	if got := 100 * w.files() / w.full; err != nil || again != want || got > percent || got+10 < percent {
 		w.t.Fatalf("%v, %v, and %d %% of the bytes are left; want %v and %d %%", again, err, got, want, percent)
 	}
@@ -122,13 +122,13 @@ func TestACompactionEndsWithoutRoomOrTime(t *testing.T) {
 	w := newFilled(t)
 	w.deleteEvery(2)
 	liveDB(t, w.Store).shared.SetRoom(1)
-	if again, err := w.Reclaim(t.Context(), 0); !again || err == nil {
+	if again, err := w.Reclaim(t.Context(), 0, false); !again || err == nil {
 		t.Errorf("without room: %v, %v", again, err)
 	}
 	liveDB(t, w.Store).shared.SetRoom(1 << 40)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, _ = w.Reclaim(ctx, 0) // it may be done before it notices
+	_, _ = w.Reclaim(ctx, 0, false) // it may be done before it notices
 	w.change(func(b *storage.Batch) { b.PutSystem("k", []byte("v")) })
 	w.reclaims(w.full, true, 55)
 }
@@ -216,7 +216,7 @@ func TestManySmallBlobFilesAreMerged(t *testing.T) {
 	for i := range 3 * spare {
 		commit(t, db, func(b *storage.Batch) { put(t, b, c, fmt.Sprint("new", i), owner(0), 1, 256) })
 		must(t, db.Flush())
-		_, err := st.Reclaim(t.Context(), 0)
+		_, err := st.Reclaim(t.Context(), 0, false)
 		must(t, err)
 		before := files + 1
 		files = db.rocks.FamilyProperty(rocks.Vectors, "num-blob-files")

@@ -92,11 +92,7 @@ func (r *Reclaimer) compactIfItFits(cf int, keys keyRange) (fits bool, err error
 	if r.rangeInput(cf, keys) > r.roomAbove(r.usualFloor()) {
 		return false, nil
 	}
-	err = r.db.CompactRange(cf, keys.lo, keys.hi)
-	if r.isNearlyLow() {
-		r.filesReplaced.Store(true)
-	}
-	return true, err
+	return true, r.db.CompactRange(cf, keys.lo, keys.hi)
 }
 
 // compactAbove runs manual compactions, and cancels them when the free space falls to floor or ctx ends.

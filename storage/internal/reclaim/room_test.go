@@ -45,7 +45,7 @@ func TestReclaimingStaysAboveTheThreshold(t *testing.T) {
 	w, db := newFragmented(t)
 	w.deleteEvery(2)
 	thresholdBelow(t, db, 3*mib) // less than the remaining vectors
-	_, err := w.Reclaim(t.Context(), 0)
+	_, err := w.Reclaim(t.Context(), 0, false)
 	if err != nil && !errors.Is(err, reclaim.ErrNoRoom) {
 		t.Fatal(err)
 	}
@@ -61,10 +61,10 @@ func TestANodeThatRefusesWritesReclaimsBelowTheThreshold(t *testing.T) {
 	w, db := newFragmented(t)
 	w.deleteEvery(2)
 	thresholdBelow(t, db, mib) // too little for one blob file
-	if _, err := w.Reclaim(t.Context(), 0); !errors.Is(err, reclaim.ErrNoRoom) {
+	if _, err := w.Reclaim(t.Context(), 0, false); !errors.Is(err, reclaim.ErrNoRoom) {
 		t.Errorf("while the node takes writes: %v", err)
 	}
-	_, err := w.ReclaimUrgently(t.Context(), 0)
+	_, err := w.Reclaim(t.Context(), 0, true)
 	if err != nil || w.files() > w.full*6/10 {
 		t.Errorf("%v, and the files have %d of %d bytes", err, w.files(), w.full)
 	}

@@ -121,7 +121,7 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 	w.deleteIf(func(i int) bool { return i%2 == 0 })
 	w.makeLow(2 * mib)
 	for round := 1; w.db.rocks.FileBytes(rocks.Docs) > full*6/10; round++ {
-		if _, err := w.ReclaimUrgently(t.Context(), 0); round == 10 {
+		if _, err := w.Reclaim(t.Context(), 0, true); round == 10 {
 			t.Fatalf("%d of %d bytes are left: %v", w.db.rocks.FileBytes(rocks.Docs), full, err)
 		}
 		if step := w.db.LargestStep(rocks.Docs); step > 2*mib {
@@ -131,9 +131,9 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 		w.takeSnapshot()
 	}
 	// The rest of the waste goes with the next round, and then there is no reason for another.
-	_, err := w.ReclaimUrgently(t.Context(), 0)
+	_, err := w.Reclaim(t.Context(), 0, true)
 	must(t, err)
-	if again, err := w.ReclaimUrgently(t.Context(), 0); again || err != nil {
+	if again, err := w.Reclaim(t.Context(), 0, true); again || err != nil {
 		t.Errorf("with nothing to free: %v, %v", again, err)
 	}
 }
@@ -154,7 +154,7 @@ func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
 	})
 	w.takeSnapshot()
 	w.makeLow(-mib) // with any room, a step might end before the free space is checked
-	if _, err := w.ReclaimUrgently(t.Context(), 0); !errors.Is(err, reclaim.ErrNoRoom) {
+	if _, err := w.Reclaim(t.Context(), 0, true); !errors.Is(err, reclaim.ErrNoRoom) {
 		t.Fatalf("without room: %v", err)
 	}
 	room := int64(w.db.MissingBytes.Load()) - mib
@@ -163,7 +163,7 @@ func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
 	}
 	w.makeLow(room)
 	for round := 1; w.db.rocks.FileBytes(rocks.Docs) > full*6/10; round++ {
-		if _, err := w.ReclaimUrgently(t.Context(), 0); err != nil || round == 10 {
+		if _, err := w.Reclaim(t.Context(), 0, true); err != nil || round == 10 {
 			t.Fatalf("round %d: %d of %d bytes are left: %v", round, w.db.rocks.FileBytes(rocks.Docs), full, err)
 		}
 		w.checkUsualCompactions()
@@ -177,13 +177,13 @@ func TestARoundWithoutRoomSaysWhatIsMissing(t *testing.T) {
 	w.makeLow(-mib)
 	w.deleteIf(func(i int) bool { return i%2 == 0 })
 	w.takeSnapshot()
-	_, err := w.ReclaimUrgently(t.Context(), 0)
+	_, err := w.Reclaim(t.Context(), 0, true)
 	stats, _ := w.Stats()
 	if !errors.Is(err, reclaim.ErrNoRoom) || !strings.Contains(err.Error(), "MiB more") || stats.MissingBytes == 0 {
 		t.Fatalf("%v, and %d bytes are missing", err, stats.MissingBytes)
 	}
 	w.makeLow(int64(stats.MissingBytes) - mib)
-	_, err = w.ReclaimUrgently(t.Context(), 0)
+	_, err = w.Reclaim(t.Context(), 0, true)
 	if stats, _ = w.Stats(); err != nil || stats.MissingBytes != 0 {
 		t.Errorf("with that much more space: %v, and %d bytes are missing", err, stats.MissingBytes)
 	}
@@ -273,14 +273,14 @@ func TestAPurgeWithoutRoomGetsAnOrdinaryCompaction(t *testing.T) {
 	w.add("note", 60_000, 2)
 	w.deleteIf(func(i int) bool { return i < 1024 })
 	full := w.db.rocks.FileBytes(rocks.Docs)
-	if again, err := w.Reclaim(t.Context(), 0); again || err != nil {
+	if again, err := w.Reclaim(t.Context(), 0, false); again || err != nil {
 		t.Fatalf("so few rows are compacted on a roomy disk: %v, %v", again, err)
 	}
 	if err := w.db.CheckRoom(gib); err == nil || !strings.Contains(err.Error(), "purge again") {
 		t.Fatalf("the purge: %v", err)
 	}
 	for _, want := range []bool{true, false} {
-		if again, err := w.Reclaim(t.Context(), 0); again != want || err != nil {
+		if again, err := w.Reclaim(t.Context(), 0, false); again != want || err != nil {
 			t.Errorf("%v, %v, want %v", again, err, want)
 		}
 	}
@@ -317,7 +317,7 @@ func TestManualCompactionsTakeTurns(t *testing.T) {
 	w.deleteIf(func(i int) bool { return i%2 == 0 })
 	for name, compact := range map[string]func(context.Context) error{
 		"Reclaim": func(ctx context.Context) error {
-			_, err := w.Reclaim(ctx, 0)
+			_, err := w.Reclaim(ctx, 0, false)
 			return err
 		},
 		"a purge": func(ctx context.Context) error {

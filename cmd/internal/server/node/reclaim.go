@@ -125,11 +125,7 @@ func (s *server) reclaim(ctx context.Context) (tried, achieved bool) {
 	if s.group.LocalStatus().Restoring {
 		return false, false
 	}
-	compact := s.store.Reclaim
-	if s.needsSpace() {
-		compact = s.store.ReclaimUrgently
-	}
-	tried, err := compact(ctx, snapshot)
+	tried, err := s.store.Reclaim(ctx, snapshot, s.needsSpace())
 	// The snapshot is replaced even after an error, because a part of the files may have been rewritten.
 	replaceSnapshot := tried && snapshot > 0
 	if replaceSnapshot && ctx.Err() == nil {
