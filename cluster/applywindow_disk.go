@@ -129,21 +129,21 @@ func (t *applyThrottle) charge(amplified uint64) {
 
 // tokenBucket counts in multiples of the disk's threshold. Its rate follows the free space.
 type tokenBucket struct {
-	mu       sync.Mutex      // guards the fields below
-	used     diskspace.Marks // above diskspace.Burst, the bucket is in debt
+	mu       sync.Mutex         // guards the fields below
+	used     diskspace.Multiple // above diskspace.Burst, the bucket is in debt
 	refilled time.Time
 	pace     float64 // that of the disk at the last refill
 }
 
 // add refills the bucket for the time that has passed, takes tokens for the bytes, and returns how many are missing.
-func (b *tokenBucket) add(disk admission.Disk, bytes uint64) (used diskspace.Marks) {
+func (b *tokenBucket) add(disk admission.Disk, bytes uint64) (used diskspace.Multiple) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := time.Now()
-	refill := diskspace.Marks(b.pace * now.Sub(b.refilled).Seconds() / refillDuration.Seconds())
+	refill := diskspace.Multiple(b.pace * now.Sub(b.refilled).Seconds() / refillDuration.Seconds())
 	b.refilled = now
 	b.pace = pace(disk)
-	taken := diskspace.Marks(bytes) / diskspace.Marks(disk.Threshold)
+	taken := diskspace.Multiple(bytes) / diskspace.Multiple(disk.Threshold)
 	b.used = min(max(b.used-refill, 0)+taken, diskspace.Burst+diskspace.MaxDebt)
 	return b.used
 }

@@ -69,5 +69,5 @@ func (g *Group) spareLogBytes() int64 {
 	if err != nil {
 		return unknown
 	}
-	return int64(free) - int64(diskspace.DefaultMark(total, 0))
+	return int64(free) - int64(diskspace.DefaultThreshold(total, 0))
 }

@@ -41,7 +41,7 @@ func (o Options) Threshold(total uint64) uint64 {
 	if o.DiskLowBytes > 0 {
 		return o.DiskLowBytes
 	}
-	return diskspace.DefaultMark(total, o.DiskLowFloor)
+	return diskspace.DefaultThreshold(total, o.DiskLowFloor)
 }
 
 // pollDisk reads the state of the disk, unless the last reading is less than maxAge old.

@@ -46,7 +46,7 @@ type Options struct {
 	// MaxCommands bounds the writes in flight: those that were accepted and have no
 	// outcome yet. A reserve of a quarter comes on top, for owners who have few.
 	MaxCommands int
-	// DiskLowBytes is the threshold of the data disk. 0: diskspace.DefaultMark.
+	// DiskLowBytes is the threshold of the data disk. 0: diskspace.DefaultThreshold.
 	DiskLowBytes uint64
 	// DiskLowFloor is the smallest default of DiskLowBytes, unless that is more
 	// than a quarter of the disk.

@@ -34,7 +34,7 @@ func (r *Reclaimer) SpareBytes() (int64, error) {
 	return int64(disk.Left) - r.bytesOf(diskspace.Spare), err
 }
 
-func (r *Reclaimer) bytesOf(m diskspace.Marks) int64 { return int64(m.Of(uint64(r.Threshold))) }
+func (r *Reclaimer) bytesOf(m diskspace.Multiple) int64 { return int64(m.Of(uint64(r.Threshold))) }
 
 func (r *Reclaimer) isNearlyLow() bool {
 	spare, err := r.SpareBytes()

@@ -99,11 +99,11 @@ func TestNodes(t *testing.T) {
 func TestDiskSpaceLimits(t *testing.T) {
 	const gib = 1 << 30
 	for _, c := range []struct {
-		name             string
-		free, left, mark uint64
-		refusing         []string
-		want             Verdict
-		advice           string
+		name                  string
+		free, left, threshold uint64
+		refusing              []string
+		want                  Verdict
+		advice                string
 	}{
 		{"below a high limit", 67 * gib, 66 * gib, 100 * gib, []string{"disk_low"}, Fail, "--disk-low-bytes"},
 		{"below it after the next flush", 101 * gib, 99 * gib, 100 * gib, nil, Fail, "Free space"},
@@ -119,7 +119,7 @@ func TestDiskSpaceLimits(t *testing.T) {
 			Reachable:     true,
 			DiskFreeBytes: c.free,
 			DiskLeftBytes: c.left,
-			DiskLowBytes:  c.mark,
+			DiskLowBytes:  c.threshold,
 			Refusing:      c.refusing,
 		}
 		got := find(t, Nodes(&wire.Status{Leader: "n1", Nodes: []wire.NodeStatus{n}}), "disk space", "n1")

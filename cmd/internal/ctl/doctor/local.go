@@ -94,7 +94,7 @@ func space(dir string) Check {
 	if err != nil {
 		return NewCheck("disk space", dir, Skip, err.Error(), "")
 	}
-	threshold := diskspace.DefaultMark(total, 0)
+	threshold := diskspace.DefaultThreshold(total, 0)
 	verdict := judge(free < min(diskFail, threshold), free < min(diskWarn, diskspace.Spare.Of(threshold)))
 	return NewCheck("disk space", dir, verdict, fmt.Sprintf("%s of %s free", bytesText(free), bytesText(total)),
 		"Free space, or move the data directory.")

@@ -53,7 +53,7 @@ func (s *server) keepReclaiming(ctx context.Context) {
 			seen = prospects{}
 			pauseAfterSuccess(ctx, time.Since(begun), s.prospects)
 			pause = 0
-		default: // the attempt was in vain, and so is the next one unless something changes
+		default: // the attempt has freed nothing, and the next one will not either unless something changes
 			backoff = min(2*backoff, maxReclaimBackoff)
 			seen = awaitBetterProspects(ctx, max(backoff, time.Since(begun)), seen, s.prospects)
 			pause = 0
@@ -96,7 +96,8 @@ func awaitBetterProspects(
 	return last
 }
 
-// pauseAfterSuccess is awaitBetterProspects, but only ends early while a write or a new purge waits for space.
+// pauseAfterSuccess rests after a compaction. It ends early only if a write or a new purge waits for space, and the
+// prospects have become better.
 func pauseAfterSuccess(ctx context.Context, timeout time.Duration, current func() prospects) {
 	earlier := current()
 	awaitBetterProspects(ctx, timeout, earlier, func() prospects {

@@ -358,9 +358,9 @@ func (s *server) openStorage() (err error) {
 }
 
 // limitCompactions gives compactions the room that the data disk has now. Later the gate does that.
-func (s *server) limitCompactions(mark int64) {
+func (s *server) limitCompactions(threshold int64) {
 	if free, _, err := s.dir.Free(); err == nil {
-		s.shared.SetRoom(diskspace.CompactionRoom(free, uint64(mark)))
+		s.shared.SetRoom(diskspace.CompactionRoom(free, uint64(threshold)))
 	}
 }
 

@@ -118,7 +118,7 @@ func (c *Config) fromMachine() (map[string]settings.Bytes, error) {
 		"memory":         settings.Bytes(rocksDB),
 		"memory-limit":   settings.Bytes(memory.OfMachine()),
 		"vector-memory":  settings.Bytes(options.VectorBytes),
-		"disk-low-bytes": settings.Bytes(diskspace.DefaultMark(disk, uint64(floor))),
+		"disk-low-bytes": settings.Bytes(diskspace.DefaultThreshold(disk, uint64(floor))),
 	}, nil
 }
 
