@@ -22,6 +22,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/snapshot"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/storagetest"
 )
 
 // propertyRuns is how many random logs the property test tries without -rapid.checks. It
@@ -124,7 +125,7 @@ func (m *machine) open() {
 	_, err := os.Stat(dir)
 	isNew := errors.Is(err, os.ErrNotExist)
 	if isNew {
-		openStore = openEmptyStore
+		openStore = storagetest.OpenEmpty
 	}
 	m.store, err = openStore(dir, m.options, m.shared)
 	must(m.tb, err)

@@ -1,4 +1,5 @@
-package httpapi
+// Package storagetest gives the tests of other layers an empty store quickly.
+package storagetest
 
 import (
 	"io/fs"
@@ -15,9 +16,9 @@ var emptyStore struct {
 	files fstest.MapFS
 }
 
-// openEmptyStore is storage.OpenStore for a new directory. Only the first call creates a store, and the others copy it.
+// OpenEmpty is storage.OpenStore for a new directory. Only the first call creates a store, and the others copy it.
 // Creating one takes longer than most tests, because RocksDB writes and parses all options for each new column family.
-func openEmptyStore(dir string, o storage.Options, shared *storage.Shared) (*storage.Store, error) {
+func OpenEmpty(dir string, o storage.Options, shared *storage.Shared) (*storage.Store, error) {
 	if err := writeEmptyStore(dir, shared); err != nil {
 		return nil, err
 	}
