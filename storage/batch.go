@@ -139,7 +139,7 @@ func (b *Batch) Destroy() {
 	db.pins.release()
 }
 
-// Savepoint marks the state of the batch for Rollback.
+// Savepoint records the state of the batch for Rollback.
 func (b *Batch) Savepoint() int {
 	if b.failed != nil {
 		return 0
@@ -150,7 +150,7 @@ func (b *Batch) Savepoint() int {
 		idem:    b.idem,
 		total:   b.accounts.total,
 		journal: len(b.accounts.journal),
-		indexed: b.indexed.mark(),
+		indexed: b.indexed.lengths(),
 	})
 	b.accounts.epoch++
 	return len(b.saves) - 1

@@ -149,7 +149,7 @@ func (b *Batch) RemoveTombstones(
 }
 
 // remainingTombstones returns the bounds of a collection's tombstones. They begin at the horizon, so that a scan
-// needn't step over the deletion markers of the removed ones.
+// needn't skip RocksDB's tombstones of the removed ones.
 func remainingTombstones(c *snippet.Collection) (lo, hi []byte) {
 	return tombstoneRows.after(c.ID, snippet.Owner{}, feed.EndOf(max(c.FeedHorizon, 1)-1))
 }

@@ -59,7 +59,7 @@ func (s *searchView) SnippetNumbers(
 	return numbers, nil
 }
 
-// A read between the other steps of a search misses the CPU's caches all the way through RocksDB, and takes several
+// A read between the other work of a search misses the CPU's caches all the way through RocksDB, and takes several
 // times as long as one in a loop over neighbouring keys. So when the searches of a small owner have missed
 // 1/prefetchShare of its texts or of its vectors, the rest is read at once. As in the ski rental problem, that costs
 // about as much as these misses did.

@@ -41,7 +41,7 @@ type vectorChange struct {
 	off, len int
 }
 
-func (i *indexed) mark() indexedLen {
+func (i *indexed) lengths() indexedLen {
 	return indexedLen{len(i.Collections), len(i.Added), len(i.Removed), len(i.Embedded), len(i.Retitled),
 		len(i.SeveralSnippets), len(i.Dropped), len(i.vectors), i.documents.Mark(), len(i.stored),
 		len(i.retiredSpaces), len(i.droppedSpaces)}

@@ -52,8 +52,8 @@ func (v *View) Verify(ctx context.Context, o VerifyOptions) (*Verification, erro
 	defer s.end()
 	r := &verifier{session: s, ctx: ctx, o: o, started: time.Now(), colls: map[uint32]*verifiedCollection{}}
 	r.out.Position = v.Position()
-	for _, step := range []func() error{r.meta, r.idempotency, r.documents, r.listing, r.snippets, r.usage, r.words} {
-		if err := step(); err != nil {
+	for _, check := range []func() error{r.meta, r.idempotency, r.documents, r.listing, r.snippets, r.usage, r.words} {
+		if err := check(); err != nil {
 			return nil, err
 		}
 	}
