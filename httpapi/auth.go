@@ -21,6 +21,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -113,15 +114,10 @@ func (c *call) awaitTokens() error {
 	ctx, cancel := context.WithTimeout(c.ctx(), authWait)
 	defer cancel()
 	newest := contract.Consistency{Level: contract.Linearizable}
-	v, _, err := c.s.backend.View(ctx, newest)
-	if err != nil {
-		return query.Waited(newest, err)
+	if err := c.s.awaitState(ctx, newest); err != nil {
+		return err
 	}
-	v.Close()
-	if err := c.s.backend.RefreshTokens(ctx); err != nil { // the view covers only the tokens of this node's shard
-		return query.Waited(newest, err)
-	}
-	return nil
+	return query.Waited(newest, c.s.backend.RefreshTokens(ctx)) // the state has only the tokens of this node's shard
 }
 
 // identify returns the owner of a token. A slow hash is not necessary, because tokens have 32 random bytes.
@@ -146,7 +142,7 @@ func (s *service) identify(text string) (principal, error) {
 	if !known {
 		return nobody, apierr.New(wire.CodeUnauthorized, "", "this release does not know the role of the token")
 	}
-	owner := snippet.Owner{Type: t.GetOwner().GetType(), ID: t.GetOwner().GetId()}
+	owner := write.OwnerOf(t.GetOwner())
 	return principal{name: t.GetId(), role: role, collections: t.GetCollections(), owner: owner}, nil
 }
 
@@ -170,7 +166,8 @@ func (x *exchange) authorize() error {
 	case len(who.collections) > 0 && x.collection != "" && !slices.Contains(who.collections, x.collection):
 		if r.API == apiQdrant && qdrantname.Shown(x.collection) != x.collection {
 			return apierr.New(wire.CodeForbidden, "",
-				"the token is not for this collection, which is stored as %s: a token must have that name", x.collection)
+				"the token is not for this collection, which is stored as %s: a token must have that name",
+				x.collection)
 		}
 		return apierr.New(wire.CodeForbidden, "", "the token is not for this collection")
 	case r.Whole && (!who.owner.IsZero() || len(who.collections) > 0 && x.collection == ""):

@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
@@ -194,7 +195,7 @@ parts:
 
 // change writes a wire.Change.
 func (w *contentWriter) change(c *feed.Change) error {
-	head := wire.Change{ID: c.DocumentKey().ID(), Owner: renderOwner(c.Owner), Deleted: c.Document == nil}
+	head := wire.Change{ID: c.DocumentKey().ID(), Owner: jsonbody.Owner(c.Owner), Deleted: c.Document == nil}
 	if err := w.open(head); err != nil {
 		return err
 	}

@@ -184,7 +184,7 @@ func listCollections(c *call, v View) (*reply, error) {
 	}
 	page := wire.CollectionList{Items: []wire.Collection{}}
 	for i := range found[:min(limit, len(found))] {
-		coll, err := withShardTotals(v, &found[i])
+		coll, err := query.WithShardTotals(v, &found[i])
 		if err != nil {
 			return nil, err
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // These routes serve package qdrant. They are at the root, because some applications drop the path of a URL.
@@ -80,7 +79,8 @@ var (
 		Method: "GET", Path: "/", API: apiQdrant, Kind: onThisNode, Class: classHealth, Role: roleNone,
 		Serve: func(*call) (*reply, error) {
 			title := "snipdb, with a REST API that is compatible with Qdrant's; its own is in /openapi.json"
-			return &reply{status: http.StatusOK, body: map[string]string{"title": title, "version": qdrant.Version}}, nil
+			about := map[string]string{"title": title, "version": qdrant.Version}
+			return &reply{status: http.StatusOK, body: about}, nil
 		},
 	}
 	// qdrantHealth is /livez with Qdrant's name and text.
@@ -126,7 +126,8 @@ func trimQdrantPath(r *http.Request) *http.Request {
 func refuseQdrantRoute(c *call) (*reply, error) {
 	r := c.g.Request
 	if strings.HasPrefix(r.URL.Path, "/qdrant.") {
-		return nil, apierr.New(wire.CodeRouteNotFound, "", "snipdb doesn't serve Qdrant's gRPC API: turn prefer_grpc off")
+		return nil, apierr.New(wire.CodeRouteNotFound, "",
+			"snipdb doesn't serve Qdrant's gRPC API: turn prefer_grpc off")
 	}
 	return nil, apierr.New(wire.CodeRouteNotFound, "",
 		"snipdb doesn't serve %.20s %.300q of Qdrant's API; deploy/manual/QDRANT.md lists what it serves. "+
@@ -181,12 +182,5 @@ func (c *call) openQdrantView(ctx context.Context) (qdrant.View, error) {
 		return nil, query.Waited(want, err)
 	}
 	c.index, c.term = v.AppliedPosition()
-	return qdrantView{v}, nil
-}
-
-// qdrantView implements qdrant.View.
-type qdrantView struct{ View }
-
-func (v qdrantView) Total(c *snippet.Collection) (*snippet.Collection, error) {
-	return withShardTotals(v.View, c)
+	return v, nil
 }

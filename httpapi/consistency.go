@@ -95,19 +95,10 @@ func (c *call) countedCollection(v View) (*snippet.Collection, error) {
 	if err != nil {
 		return nil, err
 	}
-	if coll, err = withShardTotals(v, coll); err == nil && coll == nil {
+	if coll, err = query.WithShardTotals(v, coll); err == nil && coll == nil {
 		err = query.NoCollection(c.collection)
 	}
 	return coll, err
-}
-
-// withShardTotals adds the counts of the other shards, if the view spans several. It returns nil if the collection
-// has just been deleted.
-func withShardTotals(v View, coll *snippet.Collection) (*snippet.Collection, error) {
-	if all, ok := v.(shardTotaler); ok {
-		return all.Total(coll)
-	}
-	return coll, nil
 }
 
 // openDocument returns the document of the request and its collection, or 404.

@@ -29,7 +29,7 @@
 //
 // The handlers and the Go and Python clients need no change. These places list operators: the description of the search
 // in openapi.json, which is written by hand; the types in clients/typescript/src/index.d.ts, from which build.sh
-// generates cjs; and the menu in internal/console/filter.js. The packages clients/python-langchain, python-langgraph and
-// python-llamaindex translate their frameworks' operators into ours. Add what can be wrong with the operator to
+// generates cjs; and the menu in internal/console/filter.js. The packages clients/python-langchain, python-langgraph
+// and python-llamaindex translate their frameworks' operators into ours. Add what can be wrong with the operator to
 // testdata/wrong-requests.txt.
 package httpapi

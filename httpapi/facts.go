@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -33,7 +34,7 @@ func decodedBytes(metadata []byte) int64 {
 }
 
 // rememberFact stores a fact, and makes the facts that it replaces former versions. The response lists similar facts.
-func rememberFact(c *call) (_ *reply, err error) {
+func rememberFact(c *call) (*reply, error) {
 	var in wire.RememberInput
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
@@ -73,7 +74,7 @@ func rememberFact(c *call) (_ *reply, err error) {
 }
 
 // recallFacts searches or lists what is current.
-func recallFacts(c *call) (_ *reply, err error) {
+func recallFacts(c *call) (*reply, error) {
 	var in wire.RecallInput
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
@@ -131,12 +132,8 @@ func (v factVersions) MayBeCurrent(
 ) (_ *snippet.Filter, exact bool, err error) {
 	var edited []string
 	if !q.Partial { // the change feed needs every shard
-		var owners []wire.Owner
-		for _, owner := range q.Owners {
-			owners = append(owners, *renderOwner(owner))
-		}
 		s := &factStore{c: v.c, want: want}
-		if edited, exact, err = s.Edited(ctx, owners); err != nil {
+		if edited, exact, err = s.Edited(ctx, q.Owners); err != nil {
 			return nil, false, err
 		}
 	}
@@ -154,7 +151,7 @@ func encodingBytes(r *wire.RecallResult) (bytes int) {
 }
 
 // forgetFacts deletes facts with their former versions.
-func forgetFacts(c *call) (_ *reply, err error) {
+func forgetFacts(c *call) (*reply, error) {
 	var in wire.ForgetInput
 	if err := c.decode(&in, factLists...); err != nil {
 		return nil, err
@@ -180,7 +177,7 @@ func forgetFacts(c *call) (_ *reply, err error) {
 // owner, or nil.
 func (c *call) ownerOfFacts(given *wire.Owner) (*wire.Owner, error) {
 	if given == nil {
-		return renderOwner(c.scope), nil
+		return jsonbody.Owner(c.scope), nil
 	}
 	owner, err := c.checkOwner("owner", *given)
 	c.activity.For(owner)

@@ -11,7 +11,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/facts"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -75,20 +74,17 @@ func (e *editedVersions) put(key editedKey, f editedFeed) {
 	e.feeds[key] = f
 }
 
-func (s *factStore) Edited(ctx context.Context, owners []wire.Owner) (hashes []string, complete bool, _ error) {
+func (s *factStore) Edited(ctx context.Context, owners []snippet.Owner) (hashes []string, complete bool, _ error) {
 	needsNoLeader := s.want.Level != contract.Linearizable && s.want.MinIndex == 0
 	if needsNoLeader && s.c.s.sharded() { // the feed of several shards is linearizable at every level
 		return nil, false, nil
 	}
-	var keys []editedKey
-	for _, owner := range owners {
-		keys = append(keys, editedKey{s.c.collection, snippet.Owner{Type: owner.Type, ID: owner.ID}})
-	}
-	if len(keys) == 0 {
-		keys = []editedKey{{s.c.collection, s.c.scope}}
+	if len(owners) == 0 {
+		owners = []snippet.Owner{s.c.scope}
 	}
 	pages := 0
-	for _, key := range keys {
+	for _, owner := range owners {
+		key := editedKey{s.c.collection, owner}
 		f := s.c.s.edited.get(key)
 		for more := true; more; pages++ {
 			if pages == maxEditedPages {

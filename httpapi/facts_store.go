@@ -23,8 +23,8 @@ import (
 )
 
 const (
-	// factMemoryStep is the unit in which a request reserves memory for the documents that it has listed.
-	factMemoryStep = 1 << 20
+	// factMemoryUnit is the unit in which a request reserves memory for the documents that it has listed.
+	factMemoryUnit = 1 << 20
 	// factOverheadBytes estimates what a listed document takes besides its title and metadata.
 	factOverheadBytes = 1 << 10
 )
@@ -140,8 +140,8 @@ func (s *factStore) List(ctx context.Context, q facts.Query) (*wire.DocumentList
 	// A write holds a history of any size while it waits for locks and for the Raft log. So charge these documents to
 	// the memory for request bodies instead of the pool for rows.
 	s.c.rows.Rewind(used)
-	for ; s.unreserved >= factMemoryStep; s.unreserved -= factMemoryStep {
-		free, err := s.c.s.memory.Reserve(ctx, factMemoryStep)
+	for ; s.unreserved >= factMemoryUnit; s.unreserved -= factMemoryUnit {
+		free, err := s.c.s.memory.Reserve(ctx, factMemoryUnit)
 		if overload, ok := errors.AsType[*contract.OverloadError](err); ok {
 			overload.Detail += fmt.Sprintf(", and this call holds %d MiB of facts and their former versions; "+
 				"try again, name fewer ids, forget former versions first, or raise --memory-limit", len(s.reservations))
@@ -179,9 +179,7 @@ func (s *factStore) read(ctx context.Context, q facts.Query) (_ *snippet.ListPag
 	if err := s.c.allowOwner(list.Owner); err != nil {
 		return nil, err
 	}
-	for _, owner := range q.Owners { // setOwnersOfRecall has checked them
-		list.Owners = append(list.Owners, snippet.Owner{Type: owner.Type, ID: owner.ID})
-	}
+	list.Owners = q.Owners // setOwnersOfRecall has checked them
 	idsAreUnique := !s.coll.IDsPerOwner || !list.Owner.IsZero()
 	if len(q.IDs) > 0 && idsAreUnique && q.Owners == nil {
 		return s.lookUp(ctx, query.Lookup{Owner: list.Owner, NowMs: list.NowMs}, q.IDs)

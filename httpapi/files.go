@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -98,13 +99,13 @@ func (c *call) file() (write.File, error) {
 		Encoding:    c.params.Get(wire.ParamEncoding),
 		Source:      c.params.Get(wire.ParamSource),
 		TakesOver:   c.params.Get(wire.ParamTakesOver),
-		Replace:     c.query.replace,
-		Sync:        c.query.sync,
-		InFolder:    c.query.inFolder,
-		AllIDs:      c.query.allIDs,
-		ForceOwner:  c.query.forceOwner && !c.prefersStrictHandling(),
+		Replace:     c.flag(wire.ParamReplace),
+		Sync:        c.flag(wire.ParamSync),
+		InFolder:    c.flag(wire.ParamInFolder),
+		AllIDs:      c.flag(wire.ParamAllIDs),
+		ForceOwner:  c.flag(wire.ParamForceOwner) && !c.prefersStrictHandling(),
 
-		SentForceOwner: c.query.forceOwner,
+		SentForceOwner: c.flag(wire.ParamForceOwner),
 	}
 	isValid := func(source string) bool { return snippet.ValidateText("", source, maxSourceName) == nil }
 	if c.params.Has(wire.ParamSource) && (f.Source == "" || !isValid(f.Source)) {
@@ -163,7 +164,7 @@ func (c *call) fileOwner(isForced bool) (*wire.Owner, error) {
 	case !isForced && !c.params.Has(wire.ParamOwnerType):
 		return nil, nil // a token for one owner limits each document, as in any write
 	}
-	return renderOwner(owner), nil
+	return jsonbody.Owner(owner), nil
 }
 
 // fileMetadata returns the fields that all documents of an upload get.

@@ -74,12 +74,16 @@ func (s *service) readyWithoutVote() error {
 func (c *call) awaitConsistency(want contract.Consistency) error {
 	ctx, cancel := context.WithTimeout(c.ctx(), maxReadyWait)
 	defer cancel()
-	v, _, err := c.s.backend.View(ctx, want)
-	if err != nil {
-		return query.Waited(want, err)
+	return c.s.awaitState(ctx, want)
+}
+
+// awaitState waits until this node's state has a consistency.
+func (s *service) awaitState(ctx context.Context, want contract.Consistency) error {
+	v, err := query.Open(ctx, s.node, want)
+	if err == nil {
+		v.Close()
 	}
-	v.Close()
-	return nil
+	return err
 }
 
 // role returns what this node is, as far as it knows.
@@ -87,16 +91,13 @@ func (s *service) role() contract.Role {
 	if s.admin.Leader().Self {
 		return contract.Leader
 	}
-	for _, m := range s.admin.Members() {
-		if m.ID != s.backend.NodeID() {
-			continue
-		}
-		if m.Voter {
-			return contract.Follower
-		}
-		return contract.Learner
+	switch m, known := s.member(s.backend.NodeID()); {
+	case !known: // not joined yet, or removed
+		return contract.Unknown
+	case m.Voter:
+		return contract.Follower
 	}
-	return contract.Unknown // not joined yet, or removed
+	return contract.Learner
 }
 
 func getMetrics(c *call) (*reply, error) {

@@ -393,7 +393,7 @@ func (im *importRun) serve(ctx, waits context.Context, line *importLine) {
 	line.result.Outcome = outcome
 	line.result.Quota = e.Quota
 	nodeFault := isNodeFault(&line.result)
-	line.stops = nodeFault || im.x.query.stopOnError
+	line.stops = nodeFault || im.x.flag(wire.ParamStopOnError)
 	if nodeFault {
 		im.giveUp(err)
 	}

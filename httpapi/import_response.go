@@ -122,7 +122,7 @@ func (im *importRun) write(ctx context.Context) error {
 		// it sends, can be held up by responses.
 		flush = func() error { return nil }
 	}
-	sum := importSum{stopOnError: im.x.query.stopOnError}
+	sum := importSum{stopOnError: im.x.flag(wire.ParamStopOnError)}
 	last := &sum.last
 	full := false
 	vectors := importWait{x: im.x, began: time.Now()}

@@ -6,8 +6,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/snipdb/snipdb/cluster/contract"
-	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -24,15 +22,16 @@ type importWait struct {
 
 // add takes the texts of a line that has its result.
 func (w *importWait) add(ctx context.Context, line *importLine) {
-	if line.texts == nil || w.endedEarly {
+	texts := line.texts
+	line.texts = nil // the reader may keep the line for long
+	if texts == nil || w.endedEarly {
 		return
 	}
 	o := w.x.write
 	o.Index = max(o.Index, line.index)
-	if o.Expect(line.texts) >= maxAwaitedLines {
+	if o.Expect(texts) >= maxAwaitedLines {
 		w.await(ctx, w.x.timeout)
 	}
-	line.texts = nil
 }
 
 func (w *importWait) await(ctx context.Context, limit time.Duration) {
@@ -54,8 +53,5 @@ func (w *importWait) finish(ctx context.Context, last *wire.ImportResult) {
 		return
 	}
 	last.Status = http.StatusAccepted
-	if coll, _ := query.CollectionAt(ctx, x.s.node, x.collection, contract.Local); coll != nil &&
-		coll.LatestEmbedder() == "" {
-		last.Warning = wire.NoEmbedderWarning(x.collection, x.s.opts.DefaultEmbedder)
-	}
+	last.Warning = cmp.Or(x.noEmbedderWarning(ctx, true), last.Warning)
 }

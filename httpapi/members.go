@@ -46,14 +46,14 @@ func addMember(c *call) (*reply, error) {
 		return nil, err
 	}
 	status := http.StatusCreated
-	if _, known := c.member(in.ID); known {
+	if _, known := c.s.member(in.ID); known {
 		status = http.StatusOK // AddMember refuses it unless the address is the same
 	}
 	m := contract.Member{ID: in.ID, RaftAddr: in.RaftAddr, HTTPAddr: in.HTTPAddr, Learner: in.Learner}
 	if err := c.s.admin.AddMember(c.ctx(), m); err != nil {
 		return nil, err
 	}
-	if now, known := c.member(in.ID); known {
+	if now, known := c.s.member(in.ID); known {
 		m = now
 	}
 	return &reply{status: status, body: renderMember(m, c.s.admin.Leader().ID)}, nil
@@ -77,8 +77,8 @@ func checkMember(in *wire.MemberInput) error {
 }
 
 // member returns a member as this node knows it.
-func (c *call) member(id string) (contract.Member, bool) {
-	members := c.s.admin.Members()
+func (s *service) member(id string) (contract.Member, bool) {
+	members := s.admin.Members()
 	i := slices.IndexFunc(members, func(m contract.Member) bool { return m.ID == id })
 	if i < 0 {
 		return contract.Member{}, false
@@ -87,7 +87,7 @@ func (c *call) member(id string) (contract.Member, bool) {
 }
 
 func removeMember(c *call) (*reply, error) {
-	err := c.s.admin.RemoveMember(c.ctx(), c.id, c.query.force)
+	err := c.s.admin.RemoveMember(c.ctx(), c.id, c.flag(wire.ParamForce))
 	return &reply{status: http.StatusNoContent}, err
 }
 
@@ -103,7 +103,7 @@ func drainShard(c *call) (*reply, error) {
 }
 
 func removeShard(c *call) (*reply, error) {
-	err := c.s.admin.RemoveShard(c.ctx(), c.id, c.query.force)
+	err := c.s.admin.RemoveShard(c.ctx(), c.id, c.flag(wire.ParamForce))
 	return &reply{status: http.StatusNoContent}, err
 }
 
@@ -146,8 +146,9 @@ func (s *service) newLeader(ctx context.Context, to string, before contract.Lead
 		case <-ticker.C:
 		case <-ctx.Done():
 			return "", &contract.OutcomeUnknownError{
-				Cause:  ctx.Err(),
-				Detail: "the leadership was handed over, and no new leader was known before the deadline; see /v1/cluster/status",
+				Cause: ctx.Err(),
+				Detail: "the leadership was handed over, and no new leader was known before the deadline; " +
+					"see /v1/cluster/status",
 			}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// idsCursor marks a cursor into a list of ids. The cursor's text is an idsPlace.
+// idsCursor is the kind of a cursor into a list of ids. The cursor's text is an idsPlace.
 const idsCursor = "ids"
 
 // getByIDs returns the documents whose ids are in the query, in that order. Missing documents are left out.
@@ -96,7 +96,7 @@ func (w *contentWriter) writeIfSelected(doc *snippet.Document, wanted *snippet.S
 	}
 	w.comma(*written)
 	*written++
-	return w.document(doc, w.c.query.withSnippets)
+	return w.document(doc, w.c.flag(wire.ParamWithSnippets))
 }
 
 // ids returns the ids of the query without duplicates, and notes whose documents they mean. Beside a filter's
@@ -131,7 +131,7 @@ func (c *call) ids(with ...string) (_ []string, err error) {
 	return ids, nil
 }
 
-// deleteByIDs deletes the documents that the query names, as far as they meet q's conditions. Missing ones are left out.
+// deleteByIDs deletes the documents that the query names, if they exist and meet q's conditions.
 func (c *call) deleteByIDs(q snippet.ListQuery) (*command.Result, error) {
 	ids, err := c.ids()
 	if err != nil {
@@ -166,7 +166,7 @@ func patchDocuments(c *call) (*reply, error) {
 		return nil, err
 	}
 	filter := strings.TrimSpace(c.params.Get(wire.ParamFilter))
-	if c.params.Has(wire.ParamFilter) && (filter == "" || filter == "null") { // probably an unset variable in the client
+	if c.params.Has(wire.ParamFilter) && (filter == "" || filter == "null") { // probably the client's unset variable
 		return nil, apierr.Param(wire.ParamFilter, "is null or empty: give it a value, or {} for all documents")
 	}
 	if !c.selects(q) {
@@ -217,17 +217,20 @@ func countDocuments(c *call, v View) (*reply, error) {
 	if c.params.Has(wire.ParamGroupBy) && field == "" {
 		return nil, apierr.Param(wire.ParamGroupBy, "must be a field of the metadata")
 	}
+	param := wire.ParamGroupBy
 	grouped := fmt.Sprintf("the field %.100q", field)
-	if c.query.byOwner {
+	if c.flag(wire.ParamByOwner) {
 		if field != "" {
 			return nil, apierr.Param(wire.ParamByOwner, "and group_by exclude each other: send one of the two")
 		}
 		field = snippet.GroupByOwner
+		param = wire.ParamByOwner
 		grouped = "the owner"
 	}
 	limited := c.params.Has(wire.ParamLimit)
 	if limited && field == "" {
-		return nil, apierr.Param(wire.ParamLimit, "needs group_by or by_owner: it is the number of the most frequent values")
+		return nil, apierr.Param(wire.ParamLimit,
+			"needs group_by or by_owner: it is the number of the most frequent values")
 	}
 	// The collection's own count is the answer, unless it may include documents that have expired.
 	if wholeCollection && field == "" && coll.Expiring == 0 {
@@ -244,12 +247,12 @@ func countDocuments(c *call, v View) (*reply, error) {
 		return nil, err
 	}
 	if count.TooLarge() {
-		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
+		return nil, apierr.New(wire.CodeLimitExceeded, param,
 			"the values of %s have more than %d MiB together: give a lower limit, or a filter",
 			grouped, snippet.MaxLargeGroupBytes>>20)
 	}
 	if count.TooManyGroups() {
-		return nil, apierr.New(wire.CodeLimitExceeded, wire.ParamGroupBy,
+		return nil, apierr.New(wire.CodeLimitExceeded, param,
 			"%s has more than %d values: give a limit to get the most frequent ones, or a filter",
 			grouped, snippet.MaxGroups)
 	}

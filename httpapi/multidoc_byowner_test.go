@@ -43,7 +43,8 @@ func TestACountByManyOwnersNeedsALimit(t *testing.T) {
 		fmt.Fprintf(&lines, `{"id":"d%d","owner":{"type":"user","id":"u%d"}}`+"\n", i, min(i, 1001))
 	}
 	n.want(t, 200, nil, "POST", notes+"/import?results=errors", lines.String(), "Content-Type", wire.TypeNDJSON)
-	if got := n.do(t, "GET", notes+"/count?by_owner=true", "").problem(t); got.Code != wire.CodeLimitExceeded {
+	got := n.do(t, "GET", notes+"/count?by_owner=true", "").problem(t)
+	if got.Code != wire.CodeLimitExceeded || got.Field != wire.ParamByOwner {
 		t.Errorf("got %+v", got)
 	}
 	var count wire.CountResult

@@ -40,18 +40,6 @@ type parsedQuery struct {
 	createdSince  *int64
 	createdBefore *int64
 	vectors       vectorForm
-	redirect      bool
-	force         bool
-	partial       bool
-	withSnippets  bool
-	withSavedAt   bool
-	stopOnError   bool
-	sync          bool
-	inFolder      bool
-	replace       bool
-	allIDs        bool
-	byOwner       bool
-	forceOwner    bool
 	errorsOnly    bool
 	julepVectors  bool
 	// existingCollection forbids a write to create its collection.
@@ -115,22 +103,10 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		}
 	case wire.ParamLimit:
 		q.limit, err = parseNumber(name, text, 1, snippet.MaxPage)
-	case wire.ParamWithSnippets:
-		q.withSnippets, err = parseWord(name, text, flagWords)
-	case wire.ParamStopOnError:
-		q.stopOnError, err = parseWord(name, text, flagWords)
-	case wire.ParamInFolder:
-		q.inFolder, err = parseWord(name, text, flagWords)
-	case wire.ParamByOwner:
-		q.byOwner, err = parseWord(name, text, flagWords)
-	case wire.ParamReplace:
-		q.replace, err = parseWord(name, text, flagWords)
-	case wire.ParamAllIDs:
-		q.allIDs, err = parseWord(name, text, flagWords)
-	case wire.ParamForceOwner:
-		q.forceOwner, err = parseWord(name, text, flagWords)
-	case wire.ParamSync:
-		q.sync, err = parseWord(name, text, flagWords)
+	case wire.ParamAllIDs, wire.ParamByOwner, wire.ParamForce, wire.ParamForceOwner, wire.ParamInFolder,
+		wire.ParamPartial, wire.ParamRedirect, wire.ParamReplace, wire.ParamStopOnError, wire.ParamSync,
+		wire.ParamWithSavedAt, wire.ParamWithSnippets:
+		_, err = parseWord(name, text, flagWords) // call.flag reads them
 	case wire.ParamDimension:
 		q.dimension, err = parseNumber(name, text, 1, snippet.MaxDimension)
 	case wire.ParamRate:
@@ -151,16 +127,8 @@ func (q *parsedQuery) set(name, text string) (err error) {
 		q.errorsOnly, err = parseWord(name, text, map[string]bool{"all": false, resultsErrors: true})
 	case wire.ParamWait:
 		q.wait, err = parseWord(name, text, map[string]bool{"embedded": true})
-	case wire.ParamRedirect:
-		q.redirect, err = parseWord(name, text, flagWords)
 	case wire.ParamCreateCollection:
 		q.existingCollection, err = parseWord(name, text, map[string]bool{"true": false, "false": true})
-	case wire.ParamPartial:
-		q.partial, err = parseWord(name, text, flagWords)
-	case wire.ParamWithSavedAt:
-		q.withSavedAt, err = parseWord(name, text, flagWords)
-	case wire.ParamForce:
-		q.force, err = parseWord(name, text, flagWords)
 	case "include_embeddings": // a parameter of Julep's API, like the next one
 		q.julepVectors, err = parseWord(name, text, flagWords)
 	case "offset":
@@ -170,6 +138,9 @@ func (q *parsedQuery) set(name, text string) (err error) {
 }
 
 var flagWords = map[string]bool{"true": true, "false": false}
+
+// flag reports whether a boolean parameter is true. parsedQuery.set must list it, so that other words are refused.
+func (c *call) flag(name string) bool { return c.params.Get(name) == "true" }
 
 // parseWord parses a parameter that is one of a few words.
 func parseWord[T any](name, text string, words map[string]T) (T, error) {
@@ -353,8 +324,7 @@ func (c *call) ownerIn(typeParam, idParam string) (snippet.Owner, error) {
 		return o, apierr.Param(typeParam, "and %s go together", idParam)
 	}
 	err := snippet.ValidateOwner("owner", o)
-	var fe *snippet.FieldError
-	if errors.As(err, &fe) && fe.Field == "owner.id" {
+	if fe, ok := errors.AsType[*snippet.FieldError](err); ok && fe.Field == "owner.id" {
 		return o, apierr.BadParameter(idParam, err)
 	}
 	if err != nil {
@@ -429,7 +399,8 @@ func (c *call) filter() (q snippet.ListQuery, err error) {
 		}
 		if field == "" || len(given) == maxMetadataFilters {
 			return q, apierr.New(wire.CodeInvalidParameter, name,
-				"a filter needs the name of a field, as in metadata.lang=en; there may be %d filters", maxMetadataFilters)
+				"a filter needs the name of a field, as in metadata.lang=en; there may be %d filters",
+				maxMetadataFilters)
 		}
 		given[field] = true
 		q.Filter = q.Filter.And(snippet.FieldFilter(field, c.params.Get(name)))
@@ -457,12 +428,7 @@ func (r *route) metadataField(name string) (field string, ok bool) {
 
 // visible reports whether s is visible ASCII only.
 func visible(s string) bool {
-	for i := range len(s) {
-		if s[i] <= ' ' || s[i] >= 0x7f {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // consistencyParams are the query parameters of every read.

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"net/http"
 
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -44,7 +45,7 @@ func getUsage(c *call, v View) (*reply, error) {
 	}
 	out := wire.UsageList{Items: make([]wire.Usage, len(page.Owners))}
 	for i, u := range page.Owners {
-		out.Items[i] = wire.Usage{Owner: *renderOwner(u.Owner), Documents: u.Documents, Bytes: u.Bytes}
+		out.Items[i] = wire.Usage{Owner: *jsonbody.Owner(u.Owner), Documents: u.Documents, Bytes: u.Bytes}
 	}
 	if page.More {
 		out.NextCursor = cursorOf(usageCursor, string(snippet.AppendOwner(nil, page.Owners[len(page.Owners)-1].Owner)))

@@ -76,7 +76,7 @@ func (x *exchange) readBody() error {
 }
 
 func (x *exchange) missingBody() error {
-	if x.route.Body.Optional || x.query.inFolder { // an empty file of a folder is skipped: see importFile
+	if x.route.Body.Optional || x.flag(wire.ParamInFolder) { // an empty file of a folder is skipped: see importFile
 		return nil
 	}
 	if x.route.Body.File {

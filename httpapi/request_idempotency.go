@@ -73,9 +73,7 @@ func (c *call) requestHash() []byte {
 		r.Header.Get("If-Match"), r.Header.Get("If-None-Match"), media,
 	} {
 		// With the length before each part, different requests never hash the same bytes.
-		var length [8]byte
-		binary.BigEndian.PutUint64(length[:], uint64(len(part)))
-		h.Write(length[:])
+		h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part))))
 		h.Write([]byte(part))
 	}
 	h.Write(c.body)

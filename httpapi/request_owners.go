@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -83,11 +84,11 @@ func (c *call) setOwnersOfRecall(in *wire.RecallInput) error {
 	case 0:
 		in.Owner, err = c.ownerOfFacts(named)
 	case 1:
-		in.Owner = renderOwner(owners[0])
+		in.Owner = jsonbody.Owner(owners[0])
 	default:
 		in.Owners = new(wire.Only[wire.Owner])
 		for _, owner := range owners {
-			*in.Owners = append(*in.Owners, *renderOwner(owner))
+			*in.Owners = append(*in.Owners, wire.Owner(owner))
 		}
 	}
 	return err

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -15,7 +14,7 @@ type partialView interface {
 
 // allowPartial lets a listing or an export go on without unavailable shards, if the client has asked for that.
 func (c *call) allowPartial(v View) {
-	if p, ok := v.(partialView); ok && c.query.partial {
+	if p, ok := v.(partialView); ok && c.flag(wire.ParamPartial) {
 		p.AllowPartial()
 	}
 }
@@ -29,19 +28,4 @@ func (c *call) reportMissingShards(v View) (missing []string) {
 		c.g.Writer.Header().Set(wire.HeaderMissingShards, strings.Join(missing, ","))
 	}
 	return missing
-}
-
-// appendMissingShards appends the field missing_shards to an open JSON object, unless no shard is missing.
-func appendMissingShards(b []byte, missing []string) []byte {
-	if len(missing) == 0 {
-		return b
-	}
-	b = append(b, `,"missing_shards":[`...)
-	for i, name := range missing {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = jsonbody.AppendText(b, name)
-	}
-	return append(b, ']')
 }

@@ -183,7 +183,7 @@ func (x *exchange) serveWrite() (*reply, error) {
 // redirect sends the client to the leader if it asked for that and this node doesn't lead.
 func (x *exchange) redirect() (*reply, error) {
 	leader, forwards := x.s.forwardsTo()
-	if !x.query.redirect || !forwards {
+	if !x.flag(wire.ParamRedirect) || !forwards {
 		return nil, nil
 	}
 	if leader.HTTPAddr == "" {

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"errors"
 	"math/rand/v2"
 	"net/http"
@@ -102,10 +103,7 @@ func (x *exchange) fail(err error) {
 	default:
 		contentType = wire.TypeProblem
 	}
-	content, err := jsonbody.Encode(body)
-	if err != nil {
-		content = nil // a problem is made of texts and numbers: it can't fail
-	}
+	content, _ := jsonbody.Encode(body) // a problem is made of texts and numbers, which always encode
 	x.send(status, contentType, content)
 }
 
@@ -214,10 +212,7 @@ func (x *exchange) finish() {
 	if !x.head() { // net/http drops what is written in response to HEAD
 		m.sent.WithLabelValues(class).Add(float64(max(x.g.Writer.Size(), 0)))
 	}
-	method := x.route.Method
-	if method == "" {
-		method = "other" // no route: the client may have made the method up
-	}
+	method := cmp.Or(x.route.Method, "other") // without a route, the client may have made the method up
 	status := strconv.Itoa(x.g.Writer.Status()/100) + "xx"
 	m.duration.WithLabelValues(x.route.Path, method, status).Observe(took.Seconds())
 	if cause != nil {

@@ -1,6 +1,8 @@
 package httpapi
 
 import (
+	"context"
+
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -9,22 +11,24 @@ import (
 
 // warnIfNoEmbedder sets a warning header if the collection has no embedder. Call it for a request that expected texts
 // to be embedded. The warning is a header because a write's response has no field for it, and programs treat a search's
-// warning field as a fault. A collection whose clients send their own vectors needs no embedder, so it gets the warning
-// only if the request asked to wait for vectors.
+// warning field as a fault.
 func (c *call) warnIfNoEmbedder(waited bool) {
-	v, _, err := c.s.backend.View(c.ctx(), contract.Consistency{Level: contract.Local})
-	if err != nil {
-		return // the request itself has succeeded
+	if warning := c.noEmbedderWarning(c.ctx(), waited); warning != "" {
+		c.g.Writer.Header().Set(wire.HeaderWarning, warning)
 	}
-	defer v.Close()
-	coll, err := v.Collection(c.collection)
-	if err != nil || coll == nil || coll.LatestEmbedder() != "" {
-		return
+}
+
+// noEmbedderWarning returns a warning if the collection has no embedder, or "". A collection whose clients send their
+// own vectors needs no embedder, so it gets the warning only if the request asked to wait for vectors.
+func (c *call) noEmbedderWarning(ctx context.Context, waited bool) string {
+	coll, _ := query.CollectionAt(ctx, c.s.node, c.collection, contract.Local) // the request itself has succeeded
+	if coll == nil || coll.LatestEmbedder() != "" {
+		return ""
 	}
-	hasClientVectors := coll.Dimension != 0
-	if waited || !hasClientVectors {
-		c.g.Writer.Header().Set(wire.HeaderWarning, wire.NoEmbedderWarning(c.collection, c.s.opts.DefaultEmbedder))
+	if hasClientVectors := coll.Dimension != 0; hasClientVectors && !waited {
+		return ""
 	}
+	return wire.NoEmbedderWarning(c.collection, c.s.opts.DefaultEmbedder)
 }
 
 // warnOfListedFields warns if a listing is filtered or sorted by a field that no document has.

@@ -138,7 +138,7 @@ func renderSearch(r *snippet.SearchResult, took time.Duration) *wire.SearchResul
 			Content:      h.Content,
 			Highlights:   h.Highlights,
 			Title:        h.Document.Title,
-			Owner:        renderOwner(h.Document.Owner),
+			Owner:        jsonbody.Owner(h.Document.Owner),
 			Metadata:     json.RawMessage(jsonbody.Metadata(h.Document.Metadata)),
 			CreatedAt:    jsonbody.Time(h.Document.CreatedMs),
 			UpdatedAt:    jsonbody.Time(h.Document.UpdatedMs),

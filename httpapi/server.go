@@ -76,13 +76,10 @@ func (s *Server) newRouter() *gin.Engine {
 	e.RedirectTrailingSlash = false
 	e.ContextWithFallback = true
 	// gin unescapes a path as if it were a query, which makes a space of '+'. So it
-	// leaves the path escaped, and call.pathValue unescapes it.
+	// leaves the path escaped, and checkPath unescapes it.
 	e.UseEscapedPath = true
 	e.UnescapePathValues = false
-	// No proxy is trusted to say who the client is.
-	if err := e.SetTrustedProxies(nil); err != nil {
-		panic(err) // nil is always valid
-	}
+	_ = e.SetTrustedProxies(nil) // no proxy may say who the client is; nil is always valid
 	for _, r := range allRoutes() {
 		e.Handle(r.Method, r.Path, s.handler(&r))
 		if r.Method == http.MethodGet { // HEAD has the same status and header (RFC 9110, 9.1)

@@ -40,40 +40,9 @@ func takeSnapshot(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: wire.SnapshotResult{Index: index, Node: c.s.backend.NodeID()}}, err
 }
 
-// compareStates compares the members' states at the newest mark that all have. POST writes a new mark to the log
-// first.
+// compareStates compares the members' states by the newest state hash that all have recorded. POST has them
+// record a new one first.
 func compareStates(c *call) (*reply, error) {
 	report, err := c.s.admin.CheckState(c.ctx(), c.route.Method == http.MethodPost)
 	return &reply{status: http.StatusOK, body: report}, err
-}
-
-// The rate at which a verification reads, in MiB per second.
-const (
-	defaultVerifyMiB = 64
-	maxVerifyMiB     = 100_000
-)
-
-// startVerification checks every row of this node's state, in the background.
-func startVerification(c *call) (*reply, error) {
-	v, started, err := c.s.admin.StartVerification(int64(c.query.verifyMiB) << 20)
-	if err != nil {
-		return nil, err
-	}
-	status := http.StatusOK // one is running already
-	if started {
-		status = http.StatusAccepted
-	}
-	v.Node = c.s.backend.NodeID()
-	return &reply{status: status, body: v}, nil
-}
-
-func getVerification(c *call) (*reply, error) {
-	v := c.s.admin.Verification()
-	v.Node = c.s.backend.NodeID()
-	return &reply{status: http.StatusOK, body: v}, nil
-}
-
-func stopVerification(c *call) (*reply, error) {
-	c.s.admin.StopVerification()
-	return getVerification(c)
 }

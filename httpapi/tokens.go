@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
+	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -38,7 +39,8 @@ func createToken(c *call) (*reply, error) {
 		return nil, err
 	}
 	if in.Collections.Present && len(in.Collections.Value) == 0 {
-		return nil, apierr.Field("collections", "is null or empty: name a collection, or leave it out for all collections")
+		return nil, apierr.Field("collections",
+			"is null or empty: name a collection, or leave it out for all collections")
 	}
 	t, err := c.newToken(&in.TokenInput, in.Collections.Value)
 	if err != nil {
@@ -126,7 +128,7 @@ func listTokens(c *call, _ View) (*reply, error) {
 
 // getAccess tells a caller what it may do, so that a front end offers nothing else.
 func getAccess(c *call) (*reply, error) {
-	out := wire.Access{Collections: c.who.collections, Owner: renderOwner(c.who.owner)}
+	out := wire.Access{Collections: c.who.collections, Owner: jsonbody.Owner(c.who.owner)}
 	for name, role := range tokenRoles {
 		if role == c.who.role {
 			out.Role = name
@@ -191,16 +193,12 @@ func isRefusal(err error, code wire.Code) bool {
 }
 
 func renderToken(t *command.Token) wire.Token {
-	out := wire.Token{
+	return wire.Token{
 		ID:          t.GetId(),
 		Role:        t.GetRole(),
 		Collections: t.GetCollections(),
-		Owner:       renderOwner(snippet.Owner{Type: t.GetOwner().GetType(), ID: t.GetOwner().GetId()}),
+		Owner:       jsonbody.Owner(write.OwnerOf(t.GetOwner())),
 		CreatedAt:   jsonbody.Time(t.GetCreatedMs()),
+		ExpiresAt:   optionalTime(t.GetExpiresMs()),
 	}
-	if t.GetExpiresMs() != 0 {
-		expires := jsonbody.Time(t.GetExpiresMs())
-		out.ExpiresAt = &expires
-	}
-	return out
 }

@@ -160,21 +160,19 @@ func IsOneDocument(name string) bool {
 
 // Hash returns the Item.Hash of a file that List has returned; "" if its format has several documents.
 func (o *Options) Hash(f File) string {
-	k := kindOfName(f.Path)
-	if k == nil || !k.whole {
+	if !IsOneDocument(f.Path) {
 		return ""
 	}
-	return o.hashFile(f.local, k.version)
+	return o.hashFile(f.local, kindOfName(f.Path).version)
 }
 
 // Hashes returns the Hash of a file, and those that it had with earlier readers of its format. Any of them identifies
 // its content. There are none if Hash is "".
 func (o *Options) Hashes(f File) (hashes []string) {
-	k := kindOfName(f.Path)
-	if k == nil || !k.whole {
+	if !IsOneDocument(f.Path) {
 		return nil
 	}
-	for v := k.version; version+v > 0; v-- { // the hash has the sum of both versions, which began at 1
+	for v := kindOfName(f.Path).version; version+v > 0; v-- { // the hash has the sum of both versions, which began at 1
 		if hash := o.hashFile(f.local, v); hash != "" {
 			hashes = append(hashes, hash)
 		}

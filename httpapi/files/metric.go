@@ -1,12 +1,12 @@
 package files
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // ErrNoMetric ends the reading of a file that has a vector which Options.UnitVectors forbids. ReadFile fails with it.
@@ -39,13 +39,8 @@ func VectorOf(s wire.SnippetInput) []float32 {
 
 // DecodeVector returns the numbers of a vector_base64.
 func DecodeVector(encoded string) []float32 {
-	const float32Bytes = 4
 	raw, _ := wire.DecodeBase64(encoded) // the node reports a damaged vector
-	vector := make([]float32, len(raw)/float32Bytes)
-	for i := range vector {
-		vector[i] = math.Float32frombits(binary.LittleEndian.Uint32(raw[i*float32Bytes:]))
-	}
-	return vector
+	return snippet.Vector(raw).Floats()
 }
 
 // Dot returns the dot product of two vectors of the same dimension.

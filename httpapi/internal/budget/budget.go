@@ -13,6 +13,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -223,9 +224,7 @@ func awaitRoom(ctx context.Context, hasRoom func(int64) bool, n int64) error {
 	ctx, cancel := context.WithTimeout(ctx, roomWait)
 	defer cancel()
 	for hasRoom != nil && !hasRoom(n) {
-		select {
-		case <-time.After(roomPause):
-		case <-ctx.Done():
+		if !contract.Pause(ctx, roomPause) {
 			return ctx.Err()
 		}
 	}

@@ -12,7 +12,7 @@ import (
 const MaxTags = 1_000
 
 // These filters select the documents with and without a link to a successor. A document with a link may still be
-// current, because editing its text invalidates the link (see mark.go).
+// current, because editing its text invalidates the link (see former.go).
 var (
 	withLink    = json.RawMessage(`{"` + replacedByField + `":{"$exists":true}}`)
 	withoutLink = json.RawMessage(`{"` + replacedByField + `":{"$exists":false}}`)

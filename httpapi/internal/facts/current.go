@@ -14,7 +14,7 @@ import (
 // meets many of them adds a filter, which leaves out the versions that were replaced for good. Only these pile up.
 // Suspended facts and replaced notes pass the filter, because they become current without a write.
 //
-// A former version is also current once its text has been edited, which its metadata doesn't show (see mark.go). The
+// A former version is also current once its text has been edited, which its metadata doesn't show (see former.go). The
 // filter therefore names the edited versions, which Store.Edited keeps track of.
 
 // MayBeCurrent returns a filter that every current document passes. edited is the result of Store.Edited.
@@ -103,7 +103,7 @@ func (r *recallCall) currentFilter(ctx context.Context) (json.RawMessage, error)
 	r.hasAskedForFilter = true
 	owners := r.owners
 	if r.owner != nil {
-		owners = []wire.Owner{*r.owner}
+		owners = []snippet.Owner{snippet.Owner(*r.owner)}
 	}
 	edited, complete, err := r.m.store.Edited(ctx, owners)
 	if complete {

@@ -11,7 +11,7 @@ import (
 func TestAPartialSearchIsJudgedWithoutReads(t *testing.T) {
 	home := &document{hash: hashesOf("Lyon").composed}
 	metadata := encode(fields{
-		hashField: home.hash, replacedByField: "trip", replacedTextField: markSuspended("trip", home),
+		hashField: home.hash, replacedByField: "trip", replacedTextField: suspendedText("trip", home),
 	})
 	found := &snippet.SearchResult{MissingShards: []string{"b"}, Hits: []snippet.Hit{
 		{Content: "Lyon", Document: snippet.Document{ID: "suspended", SnippetCount: 1, Metadata: metadata}},

@@ -22,7 +22,7 @@ type document struct {
 	hash       string
 	remembered bool
 	former     bool
-	// needsSuccessor is set for a note that remember has replaced, and for a suspended fact. See mark.go.
+	// needsSuccessor is set for a note that remember has replaced, and for a suspended fact. See former.go.
 	needsSuccessor bool
 }
 
@@ -109,6 +109,20 @@ func (m *memory) list(ctx context.Context, q Query) (all []document, err error) 
 		}
 		q.Cursor = cursor
 	}
+}
+
+// listOwned lists the documents of an owner that match a filter. For nil, these are the ownerless ones, or those of the
+// token's owner.
+func (m *memory) listOwned(ctx context.Context, owner *wire.Owner, filter fields) ([]document, error) {
+	docs, err := m.list(ctx, Query{Owner: owner, Filter: encode(filter)})
+	if err != nil {
+		return nil, err
+	}
+	access, err := m.store.Access(ctx)
+	if !access.OneOwner { // a listing without an owner has the memories of all owners
+		docs = ownedBy(owner, docs)
+	}
+	return docs, err
 }
 
 // load reads the documents with these keys into m.loaded.

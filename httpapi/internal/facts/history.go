@@ -14,7 +14,7 @@ import (
 )
 
 // A replaced memory stays as a former version. Its metadata has a link, which is the id of its successor. The versions
-// of a memory form a tree, whose root is the current version. The calls keep four invariants (mark.go defines
+// of a memory form a tree, whose root is the current version. The calls keep four invariants (former.go defines
 // "remembered" and "note"):
 //
 //   - All versions have the same owner.
@@ -330,9 +330,9 @@ func (r *rememberCall) copyToHistory(
 	if shortened {
 		expiry = v.expires
 	}
-	link := fields{replacedByField: v.id, replacedTextField: markUntil(v.id, old, expiry)}
+	link := fields{replacedByField: v.id, replacedTextField: replacedTextUntil(v.id, old, expiry)}
 	if suspended {
-		link[replacedTextField] = markSuspended(v.id, old)
+		link[replacedTextField] = suspendedText(v.id, old)
 		out.Returning = append(out.Returning, id)
 		moved, err = r.historyToMove(ctx, old)
 		if err != nil {
@@ -351,8 +351,8 @@ func (r *rememberCall) copyToHistory(
 	// A put with created_at looks like an import, so the copy would get an old saved_at. The patch sets saved_at to the
 	// time of the replacement, as for any other former version.
 	hash := encode(fields{hashField: old.hash}) // so that the copy is forgotten with its successor
-	mark := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
-	return append([]wire.Operation{put, mark}, ops...), moved, shortened, nil
+	touch := wire.Operation{Op: wire.OpPatchDoc, ID: id, Owner: old.Owner, Patch: &wire.DocumentPatch{Metadata: hash}}
+	return append([]wire.Operation{put, touch}, ops...), moved, shortened, nil
 }
 
 // checkReplaceable returns an error if old is a chat or a file (see isRecord). A long remembered text is about one
@@ -460,16 +460,9 @@ func (r *rememberCall) unlinkNotes(ctx context.Context, v *version, changed []do
 	if v.stored != nil {
 		return nil, nil
 	}
-	older, err := r.m.list(ctx, Query{Owner: v.owner, Filter: encode(fields{replacedByField: v.id})})
+	older, err := r.m.listOwned(ctx, v.owner, fields{replacedByField: v.id})
 	if err != nil {
 		return nil, err
-	}
-	access, err := r.m.store.Access(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if !access.OneOwner { // a listing without an owner has the memories of all owners
-		older = ownedBy(v.owner, older)
 	}
 	var ops []wire.Operation
 	for _, doc := range older {

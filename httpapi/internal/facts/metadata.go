@@ -22,9 +22,9 @@ const (
 	replacedByField = "_snipdb_replaced_by"
 	// replacedTextField records which text was replaced: {"sha256": the text's hash, "by": the successor's id}. The
 	// field is valid only if "by" equals replacedByField, because a program that doesn't know the field may copy it, or
-	// change the link without updating it. See mark.go.
+	// change the link without updating it. See former.go.
 	replacedTextField = "_snipdb_replaced_text"
-	// needsSuccessorField is a flag inside replacedTextField. It marks a note (see mark.go), which becomes current
+	// needsSuccessorField is a flag inside replacedTextField. It marks a note (see former.go), which becomes current
 	// again when its successor is gone.
 	needsSuccessorField = "needs_successor"
 	// suspendedByField, inside replacedTextField, marks a suspended fact (see suspend.go). It has the successor's id,

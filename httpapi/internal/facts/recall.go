@@ -26,8 +26,8 @@ const (
 type recallCall struct {
 	m          *memory
 	in         wire.RecallInput
-	owner      *wire.Owner  // in.Owner
-	owners     []wire.Owner // in.Owners
+	owner      *wire.Owner     // in.Owner
+	owners     []snippet.Owner // in.Owners
 	conditions conditions
 	limit      int
 	out        *wire.RecallResult
@@ -42,7 +42,9 @@ type recallCall struct {
 func Recall(ctx context.Context, s Store, in wire.RecallInput) (_ *wire.RecallResult, err error) {
 	r := &recallCall{m: newMemory(s), in: in, limit: defaultLimit, out: &wire.RecallResult{Facts: []wire.Fact{}}}
 	r.owner, _ = in.Owner.(*wire.Owner)
-	r.owners = in.Owners.Items()
+	for _, owner := range in.Owners.Items() {
+		r.owners = append(r.owners, snippet.Owner(owner))
+	}
 	if in.Limit != nil {
 		r.limit = *in.Limit
 	}

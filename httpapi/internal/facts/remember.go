@@ -78,7 +78,7 @@ func namedIDs(in *wire.RememberInput) []string {
 }
 
 // givenFields returns the call's metadata and tags as one object. A field with a reserved name gets the prefix "user_".
-// That keeps its value, but stops it from acting as a mark, such as a link that would hide the memory.
+// That keeps its value, but stops it from acting as a reserved field, such as a link that would hide the memory.
 func givenFields(in *wire.RememberInput, remarks *notes) fields {
 	f := decodeFields(in.Metadata)
 	for _, reserved := range reservedFields {

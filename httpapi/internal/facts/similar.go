@@ -99,9 +99,9 @@ func (m *memory) similar(ctx context.Context, text string, out *wire.RememberRes
 
 // mayReturn reports whether a hit is marked as a former version that is current again once its successor is gone.
 func mayReturn(hit wire.Hit) bool {
-	var mark fields
-	_ = json.Unmarshal(rawFields(hit.Metadata)[replacedTextField], &mark) // most hits have none
-	return mark[suspendedByField] != nil || mark[needsSuccessorField] == true
+	var replaced fields
+	_ = json.Unmarshal(rawFields(hit.Metadata)[replacedTextField], &replaced) // most hits have none
+	return replaced[suspendedByField] != nil || replaced[needsSuccessorField] == true
 }
 
 // addNeighbours adds the current versions of hits, until out.Similar has limit facts. It offers only what can be

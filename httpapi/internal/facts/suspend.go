@@ -11,7 +11,7 @@ import (
 )
 
 // A permanent fact that a temporary one replaces is "suspended". It is a former version, but it and its own history
-// keep their lifetimes. Like a note (see mark.go), it is current again when its successor is gone.
+// keep their lifetimes. Like a note (see former.go), it is current again when its successor is gone.
 //
 // A suspended fact links directly to the current version. Every call that replaces that version, or changes its
 // lifetime, therefore finds the fact with one query, and decides its fate.
@@ -30,11 +30,11 @@ func (d *document) isSuspended() bool { return d.isOwnVersion() && d.needsSucces
 
 // suspend returns the operation that makes an inspected fact a former version until this successor is gone.
 func suspend(successor string, doc *document) wire.Operation {
-	return patch(doc, fields{replacedByField: successor, replacedTextField: markSuspended(successor, doc)})
+	return patch(doc, fields{replacedByField: successor, replacedTextField: suspendedText(successor, doc)})
 }
 
-// markSuspended returns the replacedTextField of a suspended fact.
-func markSuspended(successor string, doc *document) fields {
+// suspendedText returns the replacedTextField of a suspended fact.
+func suspendedText(successor string, doc *document) fields {
 	return fields{"sha256": doc.hash, "by": successor, suspendedByField: successor}
 }
 
@@ -190,7 +190,7 @@ func (m *memory) mayWaitFor(ctx context.Context, facts Query) ([]document, error
 
 // suspendedBy returns the id in a document's suspendedByField, or "".
 func suspendedBy(metadata fields) string {
-	mark, _ := metadata[replacedTextField].(map[string]any)
-	id, _ := mark[suspendedByField].(string)
+	replaced, _ := metadata[replacedTextField].(map[string]any)
+	id, _ := replaced[suspendedByField].(string)
 	return id
 }

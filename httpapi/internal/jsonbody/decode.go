@@ -3,6 +3,7 @@ package jsonbody
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +110,7 @@ func jsonError(err error) error {
 		}
 		field := fieldPath(syntax.JSONPointer)
 		return apierr.New(wire.CodeInvalidJSON, field, "%s is not valid JSON: %v, at byte %d",
-			fieldOr(field, "the body"), syntax.Err, syntax.ByteOffset)
+			cmp.Or(field, "the body"), syntax.Err, syntax.ByteOffset)
 	}
 	value, ok := errors.AsType[*json.SemanticError](err)
 	if !ok {
@@ -132,10 +133,10 @@ func jsonError(err error) error {
 		return apierr.New(wire.CodeInvalidJSON, field,
 			"%s must be a time with the user's offset, as in 2026-01-31T18:00:00-08:00", field)
 	case value.Err != nil:
-		return apierr.New(wire.CodeInvalidJSON, field, "%s: %v", fieldOr(field, "a value"), value.Err)
+		return apierr.New(wire.CodeInvalidJSON, field, "%s: %v", cmp.Or(field, "a value"), value.Err)
 	}
 	return apierr.New(wire.CodeInvalidJSON, field, "%s must not be a JSON %s",
-		fieldOr(field, "the value"), kindName(value.JSONKind))
+		cmp.Or(field, "the value"), kindName(value.JSONKind))
 }
 
 // fieldNames returns the names that a struct has in JSON.
@@ -151,13 +152,6 @@ func fieldNames(t reflect.Type) (names []string) {
 		names = append(names, name)
 	}
 	return names
-}
-
-func fieldOr(field, otherwise string) string {
-	if field == "" {
-		return otherwise
-	}
-	return field
 }
 
 // maxFieldPath bounds the path of a field in an error: JSON may be nested 10,000 deep.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Encode encodes v without HTML escapes, with a final newline.
@@ -79,6 +80,14 @@ func plainLength(text string) int {
 
 // Time converts Unix milliseconds.
 func Time(ms int64) wire.Time { return wire.Time{Time: time.UnixMilli(ms).UTC()} }
+
+// Owner converts an owner. It returns nil for the zero owner.
+func Owner(o snippet.Owner) *wire.Owner {
+	if o.IsZero() {
+		return nil
+	}
+	return new(wire.Owner(o))
+}
 
 // Metadata returns stored metadata; {} if there is none.
 func Metadata(canonical []byte) json.RawMessage {

@@ -58,13 +58,12 @@ func (o others) refuse(at string, tuning ...string) error {
 
 // first returns the lexicographically smallest name among the members that pass test.
 func (o others) first(test func(name string, value jsontext.Value) bool) (lowest string, found bool) {
-	members(o.Object, func(name string, value jsontext.Value) bool {
+	for name, value := range members(o.Object) {
 		if test(name, value) && (!found || name < lowest) {
 			lowest = name
 			found = true
 		}
-		return true
-	})
+	}
 	return lowest, found
 }
 
@@ -127,29 +126,30 @@ func limitOf(field string, limit *uint64) (int, error) {
 
 func capped(n uint64) int { return int(min(n, 1<<40)) }
 
-// members calls yield for the members of a valid JSON object, until it returns false. Other values have no members.
-func members(object jsontext.Value, yield func(name string, value jsontext.Value) bool) {
-	if object.Kind() != '{' {
-		return
-	}
-	d := open(object)
-	for d.PeekKind() == '"' {
-		name, _ := d.ReadToken()
-		if !yield(name.String(), next(d, object)) {
+// members yields the names and the values of a valid JSON object. Other values have no members.
+func members(object jsontext.Value) iter.Seq2[string, jsontext.Value] {
+	return func(yield func(string, jsontext.Value) bool) {
+		if object.Kind() != '{' {
 			return
+		}
+		d := open(object)
+		for d.PeekKind() == '"' {
+			name, _ := d.ReadToken()
+			if !yield(name.String(), next(d, object)) {
+				return
+			}
 		}
 	}
 }
 
 // member returns a member of a valid JSON object, or nil.
-func member(object jsontext.Value, name string) (found jsontext.Value) {
-	members(object, func(other string, value jsontext.Value) bool {
+func member(object jsontext.Value, name string) jsontext.Value {
+	for other, value := range members(object) {
 		if other == name {
-			found = value
+			return value
 		}
-		return found == nil
-	})
-	return found
+	}
+	return nil
 }
 
 // elements yields the elements of a valid JSON array with their indexes. Other values have none. A slice of them could

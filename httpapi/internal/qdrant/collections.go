@@ -29,7 +29,8 @@ var distances = map[snippet.Metric]string{snippet.Cosine: "Cosine", snippet.Dot:
 var (
 	collectionTuning = []string{
 		"shard_number", "replication_factor", "write_consistency_factor", "on_disk_payload", "payload", "id_tracker",
-		"rescoring_strategy", "hnsw_config", "wal_config", "optimizers_config", "quantization_config", "strict_mode_config",
+		"rescoring_strategy", "hnsw_config", "wal_config", "optimizers_config", "quantization_config",
+		"strict_mode_config",
 		"optimizer_config", "quantization", // other names of optimizers_config and quantization_config
 	}
 	vectorTuning = []string{"hnsw_config", "quantization_config", "quantization", "on_disk", "memory"}
@@ -220,12 +221,9 @@ func parseVectors(vectors jsontext.Value) (*wire.CollectionInput, error) {
 	if named := member(vectors, "size").Kind() != '0'; named {
 		// The settings are one level down, under the vector's name.
 		count := 0
-		members(vectors, func(key string, value jsontext.Value) bool {
-			name = key
-			vectors = value
+		for name, vectors = range members(vectors) {
 			count++
-			return true
-		})
+		}
 		if count != 1 {
 			return nil, unserved("vectors", "collections with several dense vectors")
 		}

@@ -3,6 +3,7 @@ package qdrant
 import (
 	"bytes"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -44,19 +45,11 @@ func putEdit(collection, id string, owner snippet.Owner, d *wire.DocumentInput, 
 	return e
 }
 
-// ownerOf returns a document's owner, or nil. With shards, the owner says where the document is.
-func ownerOf(d *snippet.Document) *wire.Owner {
-	if d.Owner.IsZero() {
-		return nil
-	}
-	return &wire.Owner{Type: d.Owner.Type, ID: d.Owner.ID}
-}
-
 // editOf returns the edit that is one operation on a point. dataBytes is the size of its data or of the resulting
 // payload, whichever is larger.
 func (r *reader) editOf(p *point, op write.OperationBody, dataBytes int) edit {
 	op.ID = p.id.document
-	op.Owner = ownerOf(p.document)
+	op.Owner = jsonbody.Owner(p.document.Owner) // with shards, the owner says where the document is
 	size := overhead(r.coll.Name, op.ID, p.document.Owner) + len(p.document.Title) + dataBytes
 	return edit{operations: []write.OperationBody{op}, bytes: size}
 }
@@ -116,7 +109,7 @@ func (r *reader) vectorEdit(ctx context.Context, p *point, vector wire.Floats) (
 // wholeDocument returns a point's document as the input of a put, with at least one snippet.
 func (r *reader) wholeDocument(ctx context.Context, p *point, withVectors bool) (*wire.DocumentInput, error) {
 	old := p.document
-	d := &wire.DocumentInput{Owner: ownerOf(old), Title: old.Title, Metadata: old.Metadata}
+	d := &wire.DocumentInput{Owner: jsonbody.Owner(old.Owner), Title: old.Title, Metadata: old.Metadata}
 	if old.ExpiresMs != 0 {
 		d.ExpiresAt = new(jsonbody.Time(old.ExpiresMs))
 	}
@@ -141,48 +134,44 @@ func (r *reader) wholeDocument(ctx context.Context, p *point, withVectors bool) 
 // appendMergePatch appends the merge patch that turns one canonical value into another, which is an object. expressible
 // is false if the patch would have to set a member to null, because null means removal there.
 func appendMergePatch(b []byte, from, to jsontext.Value) (patch []byte, expressible bool) {
-	left := map[string]jsontext.Value{} // the old members that the new value lacks
-	members(from, func(name string, old jsontext.Value) bool {
-		left[name] = old
-		return true
-	})
+	left := maps.Collect(members(from)) // the old members that the new value lacks
 	appendName := func(name string) { b = append(jsonbody.AppendText(appendComma(b), name), ':') }
 	b = append(b, '{')
-	expressible = true
-	members(to, func(name string, wanted jsontext.Value) bool {
+	for name, wanted := range members(to) {
 		old := left[name]
 		delete(left, name)
 		switch {
 		case bytes.Equal(old, wanted):
 		case wanted.Kind() == 'n':
-			expressible = false
+			return nil, false
 		case wanted.Kind() == '{':
 			appendName(name)
-			b, expressible = appendMergePatch(b, old, wanted)
+			if b, expressible = appendMergePatch(b, old, wanted); !expressible {
+				return nil, false
+			}
 		default:
 			appendName(name)
 			b = append(b, wanted...)
 		}
-		return expressible
-	})
+	}
 	for name := range left {
 		appendName(name)
 		b = append(b, "null"...)
 	}
-	return append(b, '}'), expressible
+	return append(b, '}'), true
 }
 
 // isPlainPatch reports whether a merge patch sets and removes top-level keys as Qdrant does, whatever the payload is.
 // It must have no object, which would be merged, and must leave the point's text alone. Nor may a key have a dot, which
 // checkPayload has to compare with the nested keys.
 func isPlainPatch(patch jsontext.Value) bool {
-	plain := true
-	members(patch, func(name string, v jsontext.Value) bool {
+	for name, v := range members(patch) {
 		holdsText := slices.Contains(textKeys, name) || name == nodeKey
-		plain = !holdsText && !strings.Contains(name, ".") && !hasObject(v)
-		return plain
-	})
-	return plain
+		if holdsText || strings.Contains(name, ".") || hasObject(v) {
+			return false
+		}
+	}
+	return true
 }
 
 func hasObject(v jsontext.Value) bool {

@@ -109,10 +109,9 @@ func (s *fields) visit(f *field, v jsontext.Value) {
 	if f.next == nil {
 		return
 	}
-	members(v, func(name string, member jsontext.Value) bool {
+	for name, member := range members(v) {
 		s.follow(f.next[step{name: name}], member)
-		return true
-	})
+	}
 	for i, element := range elements(v) {
 		s.follow(f.next[step{array: true, index: eachElement}], element)
 		s.follow(f.next[step{array: true, index: int32(i)}], element)

@@ -67,16 +67,14 @@ func (r *Request) CreateIndex(ctx context.Context) error {
 	if absent(in.Schema) {
 		in.Schema = in.Type
 	}
-	_, err := parsePath("field_name", in.Name)
-	members(in.Schema, func(name string, value jsontext.Value) bool {
+	if _, err := parsePath("field_name", in.Name); err != nil {
+		return err
+	}
+	for name, value := range members(in.Schema) {
 		served, limited := textIndexSettings[name]
 		if limited && !absent(value) && !slices.Contains(served, string(value)) {
-			err = unserved("field_schema."+name, "this setting for text indexes")
+			return unserved("field_schema."+name, "this setting for text indexes")
 		}
-		return err == nil
-	})
-	if err != nil {
-		return err
 	}
 	patch := map[string]any{}
 	if schema, known := parseSchema(in.Schema); known {
@@ -204,12 +202,12 @@ func (r *reader) payloadSchema(ctx context.Context, total int) (map[string]index
 	if err != nil {
 		return nil, err
 	}
-	members(jsontext.Value(r.coll.PointIndexes), func(field string, raw jsontext.Value) bool {
+	for field, raw := range members(jsontext.Value(r.coll.PointIndexes)) {
 		// snipdb's own API stores the setting unchecked.
 		schema, known := parseSchema(raw)
 		key, err := parsePath("field_name", field)
-		if !known || err != nil {
-			return true
+		if !known || err != nil || ctx.Err() != nil {
+			continue
 		}
 		covered := 0
 		for _, payload := range sample {
@@ -219,8 +217,7 @@ func (r *reader) payloadSchema(ctx context.Context, total int) (map[string]index
 		}
 		points := covered * total / max(len(sample), 1)
 		indexes[field] = indexInfo{DataType: schema.dataType, Params: schema.params, Points: points}
-		return ctx.Err() == nil
-	})
+	}
 	return indexes, ctx.Err()
 }
 

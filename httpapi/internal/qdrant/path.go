@@ -149,10 +149,10 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 	switch v.Kind() {
 	case '{':
 		b = append(b, '{')
-		members(v, func(name string, value jsontext.Value) bool {
+		for name, value := range members(v) {
 			below := p.next[step{name: name}]
 			if below.omits(include) {
-				return true
+				continue
 			}
 			if below != nil && below.shownAs != "" {
 				name = below.shownAs
@@ -163,8 +163,7 @@ func (p *projection) apply(b []byte, v jsontext.Value, include bool) []byte {
 			} else {
 				b = below.apply(b, value, include)
 			}
-			return true
-		})
+		}
 		return append(b, '}')
 	case '[':
 		below := p.next[step{array: true, index: eachElement}]

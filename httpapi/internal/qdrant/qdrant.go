@@ -61,8 +61,6 @@ const (
 type View interface {
 	query.Counter
 	Collections(after string, limit int) ([]snippet.Collection, error)
-	// Total returns a collection with the counts of all shards, or nil if it has just been deleted.
-	Total(c *snippet.Collection) (*snippet.Collection, error)
 }
 
 // Request is an authorized request. Its exported methods are the handlers of the routes.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -155,7 +156,7 @@ func (r *Request) count(ctx context.Context, rd *reader, f *filter) (n int, err 
 	}
 	// Without a filter, the collection's totals have the answer, unless the request sees only one owner's documents.
 	if s.subset == everything && r.Scope.IsZero() {
-		total, err := rd.view.Total(rd.coll)
+		total, err := query.WithShardTotals(rd.view, rd.coll)
 		switch {
 		case err != nil:
 			return 0, err

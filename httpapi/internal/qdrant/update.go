@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -133,19 +134,14 @@ func (r *Request) SetPayload(ctx context.Context) error {
 		return err
 	}
 	return r.changePayloads(ctx, s, payload, func(old jsontext.Value) []byte {
-		merged := map[string]jsontext.Value{}
-		members(old, func(name string, value jsontext.Value) bool {
-			merged[name] = value
-			return true
-		})
-		members(payload, func(name string, value jsontext.Value) bool {
+		merged := maps.Collect(members(old))
+		for name, value := range members(payload) {
 			if absent(value) {
 				delete(merged, name)
 			} else {
 				merged[name] = value
 			}
-			return true
-		})
+		}
 		encoded, _ := json.Marshal(merged) // can't fail for parts of canonical metadata
 		return encoded
 	})

@@ -56,11 +56,12 @@ func (v *vectorInput) UnmarshalJSONFrom(d *jsontext.Decoder) error {
 	if raw.Kind() != '{' {
 		return v.add("", raw)
 	}
-	members(raw, func(name string, value jsontext.Value) bool {
-		err = v.add(name, value)
-		return err == nil
-	})
-	return err
+	for name, value := range members(raw) {
+		if err := v.add(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (v *vectorInput) add(name string, raw jsontext.Value) error {
@@ -133,10 +134,11 @@ func (b *batchInput) points(ctx context.Context) ([]pointInput, error) {
 	}
 	var err error
 	if b.Vectors.Kind() == '{' {
-		members(b.Vectors, func(name string, vectors jsontext.Value) bool {
-			err = addColumn(points, name, vectors)
-			return err == nil
-		})
+		for name, vectors := range members(b.Vectors) {
+			if err = addColumn(points, name, vectors); err != nil {
+				break
+			}
+		}
 	} else {
 		err = addColumn(points, "", b.Vectors)
 	}
@@ -258,12 +260,11 @@ func checkPayload(field string, payload []byte) ([]byte, error) {
 	}
 	// To snipdb's filters the key "a.b" hides the b in a, so a pushed-down filter would lose the point.
 	var dotted []string // sorted, because the metadata is canonical
-	members(metadata, func(name string, _ jsontext.Value) bool {
+	for name := range members(metadata) {
 		if strings.Contains(name, ".") {
 			dotted = append(dotted, name)
 		}
-		return true
-	})
+	}
 	if name := findNested(metadata, dotted, 0); name != "" {
 		return nil, apierr.Field(field, "has both the key %.100q and nested keys with that path; rename one", name)
 	}
@@ -280,20 +281,21 @@ func findNested(v jsontext.Value, paths []string, done int) (found string) {
 		return slices.BinarySearchFunc(paths, rest, func(p, rest string) int { return strings.Compare(p[done:], rest) })
 	}
 	path{}.anyElement(v, func(object jsontext.Value) bool {
-		members(object, func(name string, value jsontext.Value) bool {
+		for name, value := range members(object) {
 			if strings.Contains(name, ".") { // no step of a path has a dot
-				return true
+				continue
 			}
 			if i, ends := search(name); ends {
 				found = paths[i]
-				return false
+				return true
 			}
 			from, _ := search(name + ".")
 			to, _ := search(name + "/") // the byte after the dot
-			found = findNested(value, paths[from:to], done+len(name+"."))
-			return found == ""
-		})
-		return found != ""
+			if found = findNested(value, paths[from:to], done+len(name+".")); found != "" {
+				return true
+			}
+		}
+		return false
 	})
 	return found
 }

@@ -11,7 +11,8 @@ import (
 // Counter is a view that can count with the filter index.
 type Counter interface {
 	View
-	// Count returns nil, nil if the filter index can't answer the query.
+	// Count counts the documents that Documents would list, grouped by a metadata field unless groupBy is empty. It
+	// returns nil, nil if the filter index can't answer the query.
 	Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error)
 }
 

@@ -25,8 +25,10 @@ type Backend interface {
 // Embedders are the models that make vectors of search texts.
 type Embedders interface {
 	StandIns
-	Vocabularies
-	Warner
+	// CanRead is false for a text that is mostly unknown tokens for an embedder's model.
+	CanRead(embedder, text string) bool
+	// Warning returns a warning about the vectors of a collection, or "".
+	Warning(ctx context.Context, c *snippet.Collection) string
 	// Query returns the vector of a search text, for a collection with an embedder. The
 	// error is written for clients.
 	Query(ctx context.Context, c *snippet.Collection, text string) (snippet.Vector, error)
@@ -216,11 +218,6 @@ func (s *Searcher) settings(ctx context.Context, r *Request, q *snippet.Search) 
 		q.BaselineCosine = s.BaselineCosines[coll.Embedder]
 	}
 	return coll, err
-}
-
-// Warner returns a warning about the vectors of a collection, or "".
-type Warner interface {
-	Warning(ctx context.Context, c *snippet.Collection) string
 }
 
 // embedText adds the vector of the text to a search without one, if the collection

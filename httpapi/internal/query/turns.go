@@ -64,10 +64,7 @@ func previousTurn(ctx context.Context, v View, coll *snippet.Collection, h *snip
 	if err != nil {
 		return "", err
 	}
-	if doc == nil || doc.Owner != h.Document.Owner {
-		return "", nil
-	}
-	if h.Index >= doc.SnippetCount {
+	if doc == nil || doc.Owner != h.Document.Owner || h.Index >= doc.SnippetCount {
 		return "", nil
 	}
 	// The hit is read too, to see whether it is still in its place.

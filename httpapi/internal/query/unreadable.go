@@ -8,12 +8,6 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Vocabularies tell which texts the embedders' models can read.
-type Vocabularies interface {
-	// CanRead is false for a text that is mostly unknown tokens for an embedder's model.
-	CanRead(embedder, text string) bool
-}
-
 // suspectRelevance is a relevance that the vector of an unreadable text doesn't reach by chance.
 const suspectRelevance = 0.3
 

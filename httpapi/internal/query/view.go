@@ -81,14 +81,25 @@ func CollectionAt(ctx context.Context, b Viewer, name string, level contract.Lev
 	return v.Collection(name)
 }
 
+// WithShardTotals adds the counts of the other shards, if the view spans several. It returns nil if the collection
+// has just been deleted.
+func WithShardTotals(v View, coll *snippet.Collection) (*snippet.Collection, error) {
+	type sharded interface {
+		Total(*snippet.Collection) (*snippet.Collection, error)
+	}
+	if all, ok := v.(sharded); ok {
+		return all.Total(coll)
+	}
+	return coll, nil
+}
+
 // Documents reads a page of documents, and charges it to the request. If q is invalid, the error names the URL
 // parameter at fault.
 func Documents(ctx context.Context, v View, coll *snippet.Collection, q snippet.ListQuery) (*snippet.ListPage, error) {
 	page, err := budget.Read(ctx, func(ctx context.Context) (*snippet.ListPage, error) {
 		return v.Documents(ctx, coll.ID, q)
 	})
-	var field *snippet.FieldError
-	if errors.As(err, &field) {
+	if field, ok := errors.AsType[*snippet.FieldError](err); ok {
 		return nil, apierr.BadParameter(field.Field, err)
 	}
 	return page, err

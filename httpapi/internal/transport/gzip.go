@@ -101,19 +101,14 @@ func PackedTag(tag string) string { return strings.TrimSuffix(tag, `"`) + `-gzip
 
 // packers are reused: making one costs more than compressing a response.
 var packers = sync.Pool{New: func() any {
-	packer, err := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
-	if err != nil {
-		panic(err) // the level is valid
-	}
+	packer, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed) // the level is valid
 	return packer
 }}
 
 // Pack compresses a body.
 func Pack(body []byte) []byte {
 	out := bytes.NewBuffer(make([]byte, 0, len(body)/2))
-	packer := packers.Get().(*gzip.Writer)
-	defer packers.Put(packer)
-	packer.Reset(out)
+	packer := PackStream(out)
 	_, _ = packer.Write(body) // a buffer takes everything
 	_ = packer.Close()
 	return out.Bytes()

@@ -1,9 +1,11 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -183,10 +185,7 @@ func (r *RateLimits) limitersFor(
 
 // limiter returns the limiter of the key, or nil if no rule applies.
 func (r *RateLimits) limiter(key limitKey, now time.Time) *rate.Limiter {
-	rule := r.byName[key]
-	if rule == nil {
-		rule = r.byName[limitKey{key.scope, EachOne}]
-	}
+	rule := cmp.Or(r.byName[key], r.byName[limitKey{key.scope, EachOne}])
 	if rule == nil {
 		return nil
 	}
@@ -205,11 +204,7 @@ func (r *RateLimits) makeRoom(now time.Time) {
 	if len(r.limiters) < maxLimiters {
 		return
 	}
-	for key, limiter := range r.limiters {
-		if limiter.TokensAt(now) >= float64(limiter.Burst()) {
-			delete(r.limiters, key)
-		}
-	}
+	maps.DeleteFunc(r.limiters, func(_ limitKey, l *rate.Limiter) bool { return l.TokensAt(now) >= float64(l.Burst()) })
 	if len(r.limiters) >= maxLimiters {
 		clear(r.limiters)
 	}

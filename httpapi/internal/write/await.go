@@ -17,7 +17,7 @@ import (
 )
 
 // vectorRecheck is how long a write with wait=embedded waits at most before it checks its texts again. New vectors wake
-// it earlier. Nothing does if a text is deleted, if the old model's server fails, or if its shard runs an older release.
+// it earlier. Nothing does if a text is deleted, the old model's server fails, or its shard runs an older release.
 const vectorRecheck = 200 * time.Millisecond
 
 // HasTexts reports whether AwaitVectors has anything to wait for.
@@ -92,12 +92,6 @@ func (o *Operation) dropEmbedded(ctx context.Context) (*feed.Cursor, error) {
 	}
 	o.Index, o.Term = index, term
 	return nil, nil
-}
-
-// OldModels report whether a collection's old model still works during a model change.
-type OldModels interface {
-	Serves(c *snippet.Collection) bool
-	OldModelOutage(c *snippet.Collection) error
 }
 
 // oldModelWarning returns a warning if a collection is changing its model, and new texts get only the new model's

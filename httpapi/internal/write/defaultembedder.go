@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
@@ -27,12 +28,8 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 		// came first, the collection would have global ids.
 		return nil
 	}
-	exists, err := o.w.hasCollection(ctx, p)
-	if err != nil {
+	if coll, err := o.w.localCollection(ctx, p); err != nil || coll != nil {
 		return err
-	}
-	if exists {
-		return nil
 	}
 	dimension := proto.Uint32(uint32(o.w.opts.Embedders.Dimensions(name)))
 	for _, m := range mutations {
@@ -79,12 +76,9 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	}
 	defer close(done)
 	defer o.w.creating.Delete(p.collection)
-	exists, err := o.w.hasCollection(ctx, p)
-	if err != nil {
+	coll, err := o.w.localCollection(ctx, p)
+	if err != nil || coll != nil { // usually the write that this one has waited for has created it
 		return err
-	}
-	if exists { // usually the write that this one has waited for has created it
-		return nil
 	}
 	first := &command.Mutation{
 		Collection: p.collection,
@@ -98,8 +92,7 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	return err
 }
 
-// hasCollection reports whether the collection of a proposal exists in this node's state, which may lag.
-func (w *Writer) hasCollection(ctx context.Context, p *Proposal) (bool, error) {
-	coll, err := w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
-	return coll != nil, err
+// localCollection returns the collection of a proposal in this node's state, which may lag, or nil.
+func (w *Writer) localCollection(ctx context.Context, p *Proposal) (*snippet.Collection, error) {
+	return w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
 }

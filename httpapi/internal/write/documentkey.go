@@ -53,7 +53,7 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 		coll, err := query.CollectionAt(ctx, w.node, p.collection, contract.Linearizable)
 		return coll != nil && coll.IDsPerOwner, err
 	}
-	coll, _ := w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
+	coll, _ := w.localCollection(ctx, p)
 	return coll != nil && coll.IDsPerOwner, nil
 }
 

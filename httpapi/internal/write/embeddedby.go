@@ -151,7 +151,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 		coll := &states[v.changes]
 		hasEmbedder := coll.LatestEmbedder() != ""
 		if !o.w.isEmbedders(v, coll) {
-			// An unmarked export names another model than the embedder's. It may be a client's own, so the vector stays.
+			// An export without embedded_by names another model. It may be a client's own, so the vector stays.
 			if hasEmbedder {
 				p.Vectors.OtherModel++
 			}

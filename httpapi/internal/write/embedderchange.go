@@ -53,17 +53,12 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 		// A new collection has no vectors, and those that are being replaced don't count.
 		return nil
 	}
-	if coll.Changing() && put.GetEmbedder() == coll.Next.Embedder {
-		// The request names the embedder that the collection is already changing to. Drop an inferred dimension, which
-		// would be wrong if the change were cancelled before this command is applied.
-		if p.vectors.infersDimension(put) {
-			put.Dimension = nil
+	if name := put.GetEmbedder(); coll.Changing() && (name == coll.Next.Embedder || name == coll.Embedder) {
+		if name != coll.Next.Embedder {
+			o.Warning = fmt.Sprintf("the collection goes on changing to the embedder %+q. "+
+				"To keep this one: snipctl collection reembed --cancel", coll.Next.Embedder)
 		}
-		return nil
-	}
-	if coll.Changing() && put.GetEmbedder() == coll.Embedder {
-		o.Warning = fmt.Sprintf("the collection goes on changing to the embedder %+q. "+
-			"To keep this one: snipctl collection reembed --cancel", coll.Next.Embedder)
+		// Drop an inferred dimension, which would be wrong if the change ended before this command is applied.
 		if p.vectors.infersDimension(put) {
 			put.Dimension = nil
 		}

@@ -30,12 +30,6 @@ const (
 	comparePause = time.Minute
 )
 
-// Comparer compares a client's vectors with the vectors that the collection's embedder makes.
-type Comparer interface {
-	Reproduces(ctx context.Context, c *snippet.Collection, texts []snippet.NumberedText, vectors []snippet.Vector) (
-		bool, error)
-}
-
 // Sample keeps up to sampleTexts texts that came with a client's vector. It prefers texts whose vector names no model,
 // and then short texts, which are cheapest to embed and least likely to have been truncated by a model. It is safe for
 // concurrent use.

@@ -27,9 +27,9 @@ import (
 // harmless, because a step names the revisions that were listed, and the key was still unused after the listing. So
 // the step can't change what was written after that response.
 
-// closingMark follows the request id in the idempotency row of a closing command, and precedes the number of documents
-// that the steps have changed. The state machine stores a request id as it is, and no client's id has a space.
-const closingMark = " after "
+// closingSeparator follows the request id in the idempotency row of a closing command, and precedes the number of
+// documents that the steps have changed. The state machine stores a request id as it is, and no client's has a space.
+const closingSeparator = " after "
 
 // changesMany reports whether a command is of a kind that can be divided. A batch isn't, because it promises atomicity.
 func changesMany(c *command.Command) bool {
@@ -91,7 +91,7 @@ func (o *Operation) proposeInSteps(ctx context.Context, p *Proposal) (*command.R
 
 // withSteps completes the result of a closing command with what its steps have changed.
 func withSteps(r *command.Result) *command.Result {
-	id, count, isClosing := strings.Cut(r.GetRequestId(), closingMark)
+	id, count, isClosing := strings.Cut(r.GetRequestId(), closingSeparator)
 	if !isClosing {
 		return r
 	}
@@ -165,7 +165,7 @@ func (s *steps) close(ctx context.Context) (*command.Result, error) {
 	closing := s.command(nil, s.more)
 	if s.whole.GetIdempotency() != nil {
 		closing.Idempotency = proto.CloneOf(s.whole.GetIdempotency())
-		closing.Idempotency.RequestId += fmt.Sprint(closingMark, s.changed)
+		closing.Idempotency.RequestId += fmt.Sprint(closingSeparator, s.changed)
 	}
 	result, err := s.propose(ctx, closing, false)
 	return withSteps(result), err

@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A document keeps its metadata when its text is edited or appended to. So each mark in the metadata includes a hash of
-// the text, and is valid only while the text has that hash:
+// A document keeps its metadata when its text is edited or appended to. So whatever the metadata says about the text
+// includes a hash of the text, and is valid only while the text has that hash:
 //
 //   - A document is a "former version" while it has the text that was replaced. With any other text it is current.
 //   - A document is "remembered" while it has the text that remember wrote. Only remembered documents are deleted, or
@@ -115,25 +115,25 @@ func linkIn(metadata []byte) string {
 
 // linkTo returns the operation that makes an inspected document a former version of the fact with this id.
 func linkTo(successor string, doc *document) wire.Operation {
-	mark := fields{"sha256": doc.hash, "by": successor}
+	replaced := fields{"sha256": doc.hash, "by": successor}
 	if !doc.remembered {
-		mark[needsSuccessorField] = true
+		replaced[needsSuccessorField] = true
 	}
-	return patchLink(doc, successor, mark)
+	return patchLink(doc, successor, replaced)
 }
 
-// patchLink returns the operation that sets a document's link and mark. A patch merges objects, so it must remove the
-// sign of an earlier suspension explicitly.
-func patchLink(doc *document, successor string, mark fields) wire.Operation {
+// patchLink returns the operation that sets a document's link and replacedTextField. A patch merges objects, so it must
+// remove the sign of an earlier suspension explicitly.
+func patchLink(doc *document, successor string, replaced fields) wire.Operation {
 	if suspendedBy(decodeFields(doc.Metadata)) != "" {
-		mark[suspendedByField] = nil
+		replaced[suspendedByField] = nil
 	}
-	return patch(doc, fields{replacedByField: successor, replacedTextField: mark})
+	return patch(doc, fields{replacedByField: successor, replacedTextField: replaced})
 }
 
 // linkUntil is like linkTo, but also sets the document's expiry. It records the original expiry in the metadata.
 func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operation {
-	op := patchLink(doc, successor, markUntil(successor, doc, expiry))
+	op := patchLink(doc, successor, replacedTextUntil(successor, doc, expiry))
 	op.Patch.ExpiresAt.Never = true
 	if expiry != nil {
 		op.Patch.ExpiresAt = wire.ExpiresAt(expiry.Time)
@@ -141,8 +141,8 @@ func linkUntil(successor string, doc *document, expiry *wire.Time) wire.Operatio
 	return op
 }
 
-// markUntil returns the replacedTextField of a former version that gets this expiry.
-func markUntil(successor string, doc *document, expiry *wire.Time) fields {
+// replacedTextUntil returns the replacedTextField of a former version that gets this expiry.
+func replacedTextUntil(successor string, doc *document, expiry *wire.Time) fields {
 	return fields{
 		"sha256": doc.hash, "by": successor, "expires_ms": unixMs(expiry), "own_expires_ms": unixMs(ownExpiry(doc)),
 	}
@@ -158,10 +158,10 @@ func unixMs(expiry *wire.Time) int64 {
 
 // ownExpiry returns when a document would expire if no successor had shortened its life; nil: never.
 func ownExpiry(doc *document) *wire.Time {
-	mark := rawFields(rawFields(doc.Metadata)[replacedTextField])
-	own, err := strconv.ParseInt(string(mark["own_expires_ms"]), 10, 64)
+	replaced := rawFields(rawFields(doc.Metadata)[replacedTextField])
+	own, err := strconv.ParseInt(string(replaced["own_expires_ms"]), 10, 64)
 	switch {
-	case err != nil, string(mark["expires_ms"]) != strconv.FormatInt(unixMs(doc.ExpiresAt), 10):
+	case err != nil, string(replaced["expires_ms"]) != strconv.FormatInt(unixMs(doc.ExpiresAt), 10):
 		return doc.ExpiresAt
 	case own == 0:
 		return nil
@@ -179,7 +179,7 @@ func unlink(doc *document, others fields) wire.Operation {
 
 // isRecord reports whether an inspected document has several passages that remember didn't write, as a chat or a file
 // does. Such a document can't be replaced: the agent has seen one outdated passage in a search, but the replacement
-// would hide all passages. The hash in the mark doesn't help here, because it only detects later edits.
+// would hide all passages. The stored hash doesn't help here, because it only detects later edits.
 func isRecord(doc *document) bool { return hasPassages(doc) && !doc.remembered }
 
 // hasPassages reports whether a search result shows only a part of a document.
