@@ -6,7 +6,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// This file is the replicated clock, which ends idempotency keys, tombstones and staged chunks. DESIGN.md has the rules.
+// The replicated clock ends idempotency keys, tombstones and staged chunks. DESIGN.md has the rules.
 
 // moveClock sets the clock at the first command, and advances it at a Tick by the time since the previous Tick. It
 // never makes up for the rest of a long gap: it would then run fast, and end the lifetimes that begin meanwhile early.

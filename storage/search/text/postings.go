@@ -111,16 +111,6 @@ func DecodeChunk(value []byte, list []Posting) ([]Posting, error) {
 	return list, err
 }
 
-// DecodeGroups appends the groups of a chunk.
-func DecodeGroups(value []byte, groups []Group) ([]Group, error) {
-	err := EachOwner(value, func(owner uint32, body []byte) error {
-		postings, err := decodePostings(body, nil)
-		groups = append(groups, Group{Owner: owner, Postings: postings})
-		return err
-	})
-	return groups, err
-}
-
 // EachOwner calls fn for each owner in a chunk, with its encoded postings.
 func EachOwner(value []byte, fn func(owner uint32, body []byte) error) error {
 	for len(value) > 0 {

@@ -9,9 +9,6 @@ import (
 // stopWordWeight is the factor for the weight of a stop word in a query.
 const stopWordWeight = 0.5
 
-// HasContentWord reports whether a text has a word that is no English stop word.
-func HasContentWord(s string) bool { return lexicon.HasContentWord(s) }
-
 // stopWords returns the stop words of each analyzer, such as "and", "what" and "does". They are indexed and searched,
 // but with less weight. IDF alone doesn't identify them in a small collection, or in abstracts or code, where question
 // words are rare. The maps are read-only.

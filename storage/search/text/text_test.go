@@ -10,6 +10,16 @@ import (
 	"testing"
 )
 
+// decodeGroups appends the groups of a chunk.
+func decodeGroups(value []byte, groups []Group) ([]Group, error) {
+	err := EachOwner(value, func(owner uint32, body []byte) error {
+		postings, err := decodePostings(body, nil)
+		groups = append(groups, Group{Owner: owner, Postings: postings})
+		return err
+	})
+	return groups, err
+}
+
 // whole returns all snippets of a delta as a part.
 func whole(d *Delta) Part { return d.Range(d.First, d.First+uint64(d.Snippets()), nil) }
 
@@ -139,7 +149,7 @@ func TestPostingsAreTheSameAfterEncodingAndDecoding(t *testing.T) {
 	}
 	var got []Group
 	for _, c := range chunks {
-		groups, err := DecodeGroups(c.Value, nil)
+		groups, err := decodeGroups(c.Value, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
