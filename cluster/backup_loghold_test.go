@@ -136,8 +136,8 @@ func TestTheHoldGivesWayToWritesInFlight(t *testing.T) {
 	if oldest := n.OldestEntry(); oldest != 1 {
 		t.Fatalf("the disk has room, and the log begins at %d", oldest)
 	}
-	must(t, n.gate.Acquire(inFlight, false))
-	defer n.gate.Release(inFlight)
+	must(t, n.gate.AcquireFor("", inFlight, false))
+	defer n.gate.ReleaseFor("", inFlight)
 	_, err = n.snapshots.hold.Truncate(t.Context())
 	must(t, err)
 	if oldest := n.OldestEntry(); oldest < snapshot {

@@ -186,7 +186,7 @@ func TestANodeWithSpaceAgainMayLead(t *testing.T) {
 	first := c.leader()
 	d.set(lowish, first.id)
 	c.leader(first.id)
-	if err := first.gate.Check(10, false); reasonOf(err) != contract.DiskLow {
+	if err := first.gate.CheckFor("", 10, false); reasonOf(err) != contract.DiskLow {
 		t.Fatalf("a low node admits a write: %v", err)
 	}
 	d.set(plenty, first.id)
@@ -358,7 +358,7 @@ func TestALoneLeaderAcceptsWritesWhenItsDiskHasSpaceAgain(t *testing.T) {
 	_, err := n.proposals.tick(t.Context(), n.replica.term()) // wakes the loop
 	must(t, err)
 	waitFor(t, "the loop has seen the full disk", func() bool {
-		err := n.gate.Check(1, true)
+		err := n.gate.CheckFor("", 1, true)
 		return err != nil && strings.Contains(err.Error(), "too few voters")
 	})
 	free.Store(plenty)

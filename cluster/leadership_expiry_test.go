@@ -108,7 +108,7 @@ func TestASweepSlowsDownOnlyUnderPressure(t *testing.T) {
 		{0, command.StepMemory, maxExpiredUnderPressure / 10, backlog},
 		{expiryPressure, 0, maxExpiredUnderPressure / 10, 10},
 		{expiryPressure, command.StepMemory, 10, maxCostUnderPressure + 1}, // few documents, but large ones
-		{expiryPressure, 1000, 1, backlog},                                  // as for many small collections
+		{expiryPressure, 1000, 1, backlog},                                 // as for many small collections
 	} {
 		c := newTestCluster(t)
 		c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }

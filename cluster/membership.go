@@ -348,12 +348,7 @@ func (m *membership) removeSelf(ctx context.Context, req *changeRequest) error {
 
 // checkQuorumWithout refuses a removal after which the cluster couldn't write.
 func (m *membership) checkQuorumWithout(ctx context.Context, id string, force bool) error {
-	var rest []raft.Server
-	for _, s := range m.replica.servers() {
-		if s.Suffrage == raft.Voter && string(s.ID) != id {
-			rest = append(rest, s)
-		}
-	}
+	rest := m.replica.votersExcept(id)
 	if len(rest) == 0 {
 		return refused("node %s is the last voter: it can't be removed", id)
 	}

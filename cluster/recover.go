@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -115,10 +116,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	}
 	// In a new term, this node can't have voted yet, even if its votes are lost.
 	term = max(term, s.LastTerm, s.SnapshotTerm, s.AppliedTerm) + 1
-	cluster := old.Recovering
-	if cluster == "" {
-		cluster = uuid.NewString()
-	}
+	cluster := cmp.Or(old.Recovering, uuid.NewString())
 	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has applied its entry already
 		err := replaceLostSnapshot(p, id, term, o.Logger)
 		if err != nil && !errors.Is(err, errUnknownVoters) { // the old voters don't matter here

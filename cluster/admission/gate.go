@@ -146,15 +146,6 @@ func NewGate(o Options, group GroupOptions) *Gate {
 	return g
 }
 
-// Acquire is AcquireFor the zero Owner.
-func (g *Gate) Acquire(size int64, deletes bool) error { return g.AcquireFor("", size, deletes) }
-
-// Release is ReleaseFor the zero Owner.
-func (g *Gate) Release(size int64) { g.ReleaseFor("", size) }
-
-// Check is CheckFor the zero Owner.
-func (g *Gate) Check(size int64, deletes bool) error { return g.CheckFor("", size, deletes) }
-
 // AcquireFor takes what one write of an owner needs from the budget, or returns *contract.OverloadError.
 // deletes says that the write only frees space. ReleaseFor must follow.
 func (g *Gate) AcquireFor(o fair.Owner, size int64, deletes bool) error {

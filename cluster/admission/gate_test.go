@@ -93,10 +93,10 @@ func TestDeletionsPassOnlyThePressureOfAJam(t *testing.T) {
 		g, s := newTestGate(defaults())
 		s.pressure, s.jammed = 1.5, jammed
 		g.poll(time.Now())
-		if err := g.Acquire(1<<20, true); (err == nil) != jammed {
+		if err := g.AcquireFor("", 1<<20, true); (err == nil) != jammed {
 			t.Errorf("jammed: %v, a deletion: %v", jammed, err)
 		}
-		if got := reasonOf(g.Acquire(1<<20, false)); got != contract.StorageStalled {
+		if got := reasonOf(g.AcquireFor("", 1<<20, false)); got != contract.StorageStalled {
 			t.Errorf("jammed: %v, another write: %q", jammed, got)
 		}
 	}
@@ -121,24 +121,24 @@ func TestWritesInFlightAreLimited(t *testing.T) {
 	g, _ := newTestGate(o)
 	const large = maxBytes / 5 * 2
 	for range 2 {
-		must(t, g.Acquire(large, false))
+		must(t, g.AcquireFor("", large, false))
 	}
-	if got := reasonOf(g.Acquire(large, false)); got != contract.QueueFull {
+	if got := reasonOf(g.AcquireFor("", large, false)); got != contract.QueueFull {
 		t.Errorf("bytes: %q", got)
 	}
-	if err := g.Acquire(10, false); err != nil {
+	if err := g.AcquireFor("", 10, false); err != nil {
 		t.Errorf("a small one: %v", err)
 	}
-	if got := reasonOf(g.Acquire(10, false)); got != contract.QueueFull {
+	if got := reasonOf(g.AcquireFor("", 10, false)); got != contract.QueueFull {
 		t.Errorf("count: %q", got)
 	}
-	g.Release(large)
+	g.ReleaseFor("", large)
 	if n, b := g.commands, g.bytes; n != 2 || b != large+10 {
 		t.Errorf("%d commands, %d bytes", n, b)
 	}
-	g.Release(large)
-	g.Release(10)
-	if err := g.Acquire(2*maxBytes, false); err != nil {
+	g.ReleaseFor("", large)
+	g.ReleaseFor("", 10)
+	if err := g.AcquireFor("", 2*maxBytes, false); err != nil {
 		t.Errorf("a single write larger than the limit: %v", err)
 	}
 }
@@ -175,10 +175,10 @@ func TestWhyWritesAreRefused(t *testing.T) {
 			if s.pressure < 1 && early == contract.StorageStalled {
 				early = ""
 			}
-			if got := reasonOf(g.Check(10, row.deletes)); got != early {
+			if got := reasonOf(g.CheckFor("", 10, row.deletes)); got != early {
 				t.Errorf("early: got %q, want %q", got, early)
 			}
-			if got := reasonOf(g.Acquire(10, row.deletes)); got != row.want {
+			if got := reasonOf(g.AcquireFor("", 10, row.deletes)); got != row.want {
 				t.Errorf("got %q, want %q", got, row.want)
 			}
 		})
@@ -195,7 +195,7 @@ func TestWritesAreAdmittedAgainWithSomeMoreSpace(t *testing.T) {
 	}{{1100, true}, {999, false}, {1100, false}, {1200, true}, {1010, true}} {
 		s.free = step.free
 		g.poll(time.Now())
-		if open := g.Check(1, false) == nil; open != step.open {
+		if open := g.CheckFor("", 1, false) == nil; open != step.open {
 			t.Errorf("free %d: open %v", step.free, open)
 		}
 	}
@@ -305,11 +305,11 @@ func TestWritesInFlightCountAsUsedSpace(t *testing.T) {
 		after func()
 	}{
 		{"in flight", func() {}},
-		{"finished", func() { g.Release(weight) }},
+		{"finished", func() { g.ReleaseFor("", weight) }},
 	} {
 		taken := 0
 		for ; taken < 1000; taken++ {
-			err := g.Acquire(weight, false)
+			err := g.AcquireFor("", weight, false)
 			if reasonOf(err) == contract.DiskLow {
 				break
 			}
@@ -319,15 +319,15 @@ func TestWritesInFlightCountAsUsedSpace(t *testing.T) {
 		if at := taken * weight * writeFactor; taken == 0 || at > 1<<20 {
 			t.Errorf("%s: %d writes were admitted, which need %d bytes; there are %d", row.what, taken, at, 1<<20)
 		}
-		if err := g.Acquire(weight, true); err != nil {
+		if err := g.AcquireFor("", weight, true); err != nil {
 			t.Errorf("a deletion: %v", err)
 		}
 		for n := g.commands; n > 0; n-- {
-			g.Release(weight)
+			g.ReleaseFor("", weight)
 		}
 	}
 	g.poll(time.Now())
-	if err := g.Check(weight, false); err != nil {
+	if err := g.CheckFor("", weight, false); err != nil {
 		t.Errorf("after reading the free space again: %v", err)
 	}
 }
@@ -339,17 +339,17 @@ func TestRetryAfterIsTheTimeUntilHalfOfTheWritesAreDone(t *testing.T) {
 	now := g.polledAt
 	for range 10 { // 100 a second
 		for range 100 {
-			must(t, g.Acquire(1, false))
-			g.Release(1)
+			must(t, g.AcquireFor("", 1, false))
+			g.ReleaseFor("", 1)
 		}
 		now = now.Add(time.Second)
 		g.poll(now)
 	}
 	for range 100 {
-		must(t, g.Acquire(1, false))
+		must(t, g.AcquireFor("", 1, false))
 	}
 	var e *contract.OverloadError
-	if err := g.Check(1, false); !errors.As(err, &e) || e.RetryAfter < 400*time.Millisecond ||
+	if err := g.CheckFor("", 1, false); !errors.As(err, &e) || e.RetryAfter < 400*time.Millisecond ||
 		e.RetryAfter > 700*time.Millisecond {
 		t.Errorf("with 100 waiting and 100 done per second, clients are told to wait for %v", e.RetryAfter)
 	}
@@ -375,13 +375,13 @@ func TestRefusingNeedsNoTraffic(t *testing.T) {
 	})
 	s.pressure, s.low, s.free, s.gap = 3, false, s.total, 0
 	g.poll(time.Now())
-	if err := g.Acquire(1, false); err == nil {
+	if err := g.AcquireFor("", 1, false); err == nil {
 		t.Error("a write was admitted in a stall")
 	}
 	want("a stall", map[contract.OverloadReason]float64{contract.StorageStalled: 1})
 	s.pressure = 0
 	g.poll(time.Now())
-	must(t, g.Acquire(1, false))
+	must(t, g.AcquireFor("", 1, false))
 	want("full", map[contract.OverloadReason]float64{contract.QueueFull: 1})
 }
 
@@ -396,7 +396,7 @@ func TestARefusalForSpaceNamesTheSetting(t *testing.T) {
 		g, s := newTestGate(defaults())
 		change(g, s)
 		g.poll(time.Now())
-		if err := g.Check(10, false); err == nil || !strings.Contains(err.Error(), "--disk-low-bytes") {
+		if err := g.CheckFor("", 10, false); err == nil || !strings.Contains(err.Error(), "--disk-low-bytes") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -55,8 +55,8 @@ func TestAnIdleGateSeldomPolls(t *testing.T) {
 
 func TestAnIdleGateAnswersFromNewReadings(t *testing.T) {
 	for name, notices := range map[string]func(*runningGate) bool{
-		"write":     func(g *runningGate) bool { return reasonOf(g.Acquire(1, false)) == contract.DiskLow },
-		"dry run":   func(g *runningGate) bool { return reasonOf(g.Check(1, false)) == contract.DiskLow },
+		"write":     func(g *runningGate) bool { return reasonOf(g.AcquireFor("", 1, false)) == contract.DiskLow },
+		"dry run":   func(g *runningGate) bool { return reasonOf(g.CheckFor("", 1, false)) == contract.DiskLow },
 		"entries":   func(g *runningGate) bool { return !g.TakeEntries(1) },
 		"status":    func(g *runningGate) bool { return g.Disk().Full },
 		"metric":    func(g *runningGate) bool { return g.Refusing(contract.DiskLow) == 1 },
@@ -73,7 +73,7 @@ func TestAnIdleGateAnswersFromNewReadings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startGate(t)
 		g.memoryFull.Store(true)
-		if reason := reasonOf(g.Check(1, false)); reason != contract.MemoryLow {
+		if reason := reasonOf(g.CheckFor("", 1, false)); reason != contract.MemoryLow {
 			t.Errorf("without memory, the reason is %q", reason)
 		}
 	})
@@ -82,7 +82,7 @@ func TestAnIdleGateAnswersFromNewReadings(t *testing.T) {
 func TestAWriteWakesAnIdleGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := startGate(t)
-		must(t, g.Check(1, false))
+		must(t, g.CheckFor("", 1, false))
 		for _, stalled := range []bool{true, false} {
 			g.stalled.Store(stalled)
 			time.Sleep(pollInterval)
@@ -100,14 +100,14 @@ func TestAWriteWaitsForTheReadingThatAnotherHasBegun(t *testing.T) {
 		second := make(chan error)
 		g.pollMu.Lock()
 		g.o.DiskFree = func() (free, total uint64, err error) {
-			go func() { second <- g.Check(1, false) }()
+			go func() { second <- g.CheckFor("", 1, false) }()
 			for range 100 { // synctest.Wait would not return while a goroutine waits for a mutex
 				runtime.Gosched()
 			}
 			return 0, 1 << 40, nil
 		}
 		g.pollMu.Unlock()
-		for _, err := range []error{g.Check(1, false), <-second} {
+		for _, err := range []error{g.CheckFor("", 1, false), <-second} {
 			if reasonOf(err) != contract.DiskLow {
 				t.Errorf("a write on a full disk: %v", err)
 			}

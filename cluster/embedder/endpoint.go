@@ -134,8 +134,7 @@ func unreachable(ctx context.Context, timeout time.Duration, err error) error {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return deadlineError(ctx, timeout)
 	}
-	var outer *url.Error
-	if errors.As(err, &outer) {
+	if outer, ok := errors.AsType[*url.Error](err); ok {
 		err = outer.Err // without the URL
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err) // not a transient failure

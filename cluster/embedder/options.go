@@ -1,6 +1,7 @@
 package embedder
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -75,18 +76,10 @@ const (
 
 // WithDefaults replaces zero values by the defaults.
 func (o Options) WithDefaults() Options {
-	if o.Batch == 0 {
-		o.Batch = 32
-	}
-	if o.Concurrency == 0 {
-		o.Concurrency = 2
-	}
-	if o.Timeout == 0 {
-		o.Timeout = 30 * time.Second
-	}
-	if o.MaxBytes == 0 {
-		o.MaxBytes = 8 << 10
-	}
+	o.Batch = cmp.Or(o.Batch, 32)
+	o.Concurrency = cmp.Or(o.Concurrency, 2)
+	o.Timeout = cmp.Or(o.Timeout, 30*time.Second)
+	o.MaxBytes = cmp.Or(o.MaxBytes, 8<<10)
 	return o
 }
 

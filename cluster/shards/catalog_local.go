@@ -35,7 +35,7 @@ type localCatalog struct {
 	// Readers of stored don't take it.
 	storeMu   sync.Mutex
 	freshness catalogFreshness
-	// rejection is the reason why the default shard has rejected this node's shard, or nil. See Shards.Excluded.
+	// rejection is the reason why the default shard has rejected this node's shard, or nil. See excluded.
 	rejection atomic.Pointer[error]
 }
 
@@ -156,7 +156,9 @@ func (lc *localCatalog) storeCopy(raw []byte) error {
 	return nil
 }
 
-// excluded implements Shards.Excluded.
+// excluded returns an error that wraps contract.ErrNotReady if this node's Raft group is not the one that the catalog
+// has for its shard, or if the default shard has rejected its state. An excluded group must serve nothing, because the
+// rest of the cluster would never see its writes (R5).
 func (lc *localCatalog) excluded() error {
 	if why := lc.rejection.Load(); why != nil {
 		return fmt.Errorf("%w: %v", contract.ErrNotReady, *why)

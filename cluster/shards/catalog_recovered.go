@@ -80,8 +80,7 @@ type shardIdentity struct {
 // asRejection returns the *contract.MembershipError in the error of a catalog RPC, or nil if the RPC did not fail with
 // one.
 func asRejection(err error) error {
-	var why *contract.MembershipError
-	if errors.As(peers.DecodeError(err), &why) {
+	if why, ok := errors.AsType[*contract.MembershipError](peers.DecodeError(err)); ok {
 		return why
 	}
 	return nil

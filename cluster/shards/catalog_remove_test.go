@@ -166,7 +166,7 @@ func testLaggingFollower(t *testing.T, hasCopy bool) {
 		}
 		return errors.Join(errors.New("it was too slow"), b.close(t.Context()))
 	})
-	if err := b.shards.Excluded(); !strings.Contains(fmt.Sprint(err), "was removed") {
+	if err := b.shards.catalog.excluded(); !strings.Contains(fmt.Sprint(err), "was removed") {
 		t.Errorf("the node has started, and its exclusion is: %v", err)
 	}
 }

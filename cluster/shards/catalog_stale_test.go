@@ -148,7 +148,7 @@ func TestAShardReturnsToTheOriginalDefaultShard(t *testing.T) {
 	b.join = []*node{copied}
 	b.open()
 	eventually(t, "the copy rejects the shard", func() error {
-		if err := b.shards.Excluded(); !strings.Contains(fmt.Sprint(err), "the cluster was restored") {
+		if err := b.shards.catalog.excluded(); !strings.Contains(fmt.Sprint(err), "the cluster was restored") {
 			return fmt.Errorf("the error is %v", err)
 		}
 		return nil

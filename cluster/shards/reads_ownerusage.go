@@ -1,11 +1,9 @@
 package shards
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -31,14 +29,10 @@ func (v *view) Usage(ctx context.Context, _ *snippet.Collection, q snippet.Usage
 	}
 	for {
 		names := v.reads.catalog.shardsOfOwners(v.collection, owners)
-		pages := make([]*snippet.UsagePage, len(names))
-		errs := make([]error, len(names))
-		var wait sync.WaitGroup
-		for i, name := range names {
-			wait.Go(func() { pages[i], errs[i] = v.usageIn(ctx, name, q) })
-		}
-		wait.Wait()
-		if err := cmp.Or(errs...); err != nil {
+		pages, err := askShards(names, func(shard string) (*snippet.UsagePage, error) {
+			return v.usageIn(ctx, shard, q)
+		})
+		if err != nil {
 			return nil, err
 		}
 		consistent, err := v.ensureConsistent(ctx, names, owners)

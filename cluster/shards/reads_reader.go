@@ -77,8 +77,7 @@ func (cr *clusterReader) linearizableView(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	want := contract.Consistency{Level: contract.Linearizable}
-	own, err := g.ReadView(ctx, want)
+	own, err := g.ReadView(ctx, linearizable)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +85,7 @@ func (cr *clusterReader) linearizableView(ctx context.Context) (*view, error) {
 		own.Close()
 		return nil, err
 	}
-	return cr.clusterView(ctx, want, own).(*view), nil
+	return cr.clusterView(ctx, linearizable, own).(*view), nil
 }
 
 // withView calls f with a new linearizable view of a collection in all shards.

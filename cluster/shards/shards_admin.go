@@ -126,11 +126,6 @@ func (s *Shards) StartIDIndexCheck(repair bool) (now status.IDIndexCheck, starte
 	return s.ids.startCheck(repair)
 }
 
-// Excluded returns an error that wraps contract.ErrNotReady if this node's Raft group is not the one that the catalog
-// has for its shard, or if the default shard has rejected its state. An excluded group must serve nothing, because the
-// rest of the cluster would never see its writes (R5).
-func (s *Shards) Excluded() error { return s.catalog.excluded() }
-
 // ClusterID returns the id of the whole cluster, which is that of the default shard.
 func (s *Shards) ClusterID() string { return s.catalog.clusterID() }
 

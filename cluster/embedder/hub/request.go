@@ -91,8 +91,7 @@ func isHTTP(u *url.URL) bool { return (u.Scheme == "https" || u.Scheme == "http"
 
 // unreachable returns the error for a failed connection, without the URL, which may be a signed one.
 func unreachable(ctx context.Context, err error) error {
-	var withURL *url.Error
-	if errors.As(err, &withURL) {
+	if withURL, ok := errors.AsType[*url.Error](err); ok {
 		err = withURL.Err
 	}
 	return fmt.Errorf("%w: %v", errUnreachable, cmp.Or(context.Cause(ctx), err))

@@ -109,10 +109,8 @@ func (s *Search) Run(ctx context.Context) {
 			logged = time.Now()
 			s.logState(stage, err)
 		}
-		select {
-		case <-ctx.Done():
+		if !contract.Pause(ctx, pollInterval/2+rand.N(pollInterval)) {
 			return
-		case <-time.After(pollInterval/2 + rand.N(pollInterval)):
 		}
 	}
 }

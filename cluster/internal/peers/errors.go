@@ -102,8 +102,7 @@ func EncodeError(err error) *RemoteError {
 		out.Reason = contract.MemoryLow
 		return out
 	}
-	var remote *RemoteError
-	if errors.As(err, &remote) {
+	if remote, ok := errors.AsType[*RemoteError](err); ok {
 		if code == codeInternal {
 			code = remote.Code
 		}

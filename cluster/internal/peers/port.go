@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/certs"
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/localuser"
 )
 
@@ -193,10 +194,8 @@ func (p *Port) accept() {
 		}
 		// Most often too many open files: waiting lets others close theirs.
 		p.log.Error("peer port: accept failed", "error", err, "retry_ms", delay.Milliseconds())
-		select {
-		case <-p.ctx.Done():
+		if !contract.Pause(p.ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 		delay = min(2*delay, maxDelay)
 	}

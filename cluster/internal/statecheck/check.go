@@ -189,15 +189,8 @@ func (c *Check) Hashes() *Hashes {
 
 // Run compares until the context ends.
 func (c *Check) Run(ctx context.Context) {
-	t := time.NewTimer(c.o.Every)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
-		pause := c.o.Every
+	for pause := c.o.Every; contract.Pause(ctx, pause); {
+		pause = c.o.Every
 		if disputed := c.compare(ctx); disputed {
 			pause = min(pause, urgentEvery)
 		}
@@ -205,7 +198,6 @@ func (c *Check) Run(ctx context.Context) {
 			c.group.StandBack(ctx)
 			pause = min(pause, urgentEvery)
 		}
-		t.Reset(pause)
 	}
 }
 
@@ -422,13 +414,8 @@ func (c *Check) Compare(ctx context.Context, fresh bool) *status.Consistency {
 	}
 	for {
 		answers := c.ask(ctx)
-		if newestCommon(answers) >= want {
+		if newestCommon(answers) >= want || !contract.Pause(waiting, pointPoll) {
 			return c.report(answers)
-		}
-		select {
-		case <-waiting.Done():
-			return c.report(answers)
-		case <-time.After(pointPoll):
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -134,9 +135,7 @@ func (p *pastCluster) start(ctx context.Context) (*client.Client, error) {
 		if err != nil {
 			return nil, fmt.Errorf("start the restored shard %s: %w", shard, err)
 		}
-		if url == "" {
-			url = started
-		}
+		url = cmp.Or(url, started)
 	}
 	return client.New([]string{url}, client.Options{Token: token})
 }

@@ -57,9 +57,7 @@ func (r *Report) replay(dir *datadir.Dir, db *storage.DB, to uint64, warnings io
 		// Entries between the state and a newer snapshot have no effect.
 		own = max(own, r.Snapshot)
 	}
-	if to == 0 {
-		to = own
-	}
+	to = cmp.Or(to, own)
 	r.Replay = &replay{Index: to}
 	if err := r.Replay.verify(db); err != nil {
 		return err
