@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -133,6 +134,31 @@ func TestANamedVectorIsNotSaidToStayMetadata(t *testing.T) {
 		}
 		got := describe(source)
 		if strings.Count(got, "x[0.6 0.8]") != 2 || strings.Contains(fmt.Sprint(source.Notes), "stays metadata") {
+			t.Errorf("%s: got %s, with the notes %v", name, got, source.Notes)
+		}
+	}
+}
+
+func TestAListThatIsNoVectorStaysMetadataWithANote(t *testing.T) {
+	type row struct {
+		Text      string    `parquet:"text"`
+		Embedding []float32 `parquet:"embedding,list"`
+	}
+	for name, content := range map[string]string{
+		"nan.parquet":   parquetOf(t, []row{{"x", []float32{0.6, float32(math.NaN())}}}),
+		"null.jsonl":    `{"text":"x","embedding":[0.6,null]}`,
+		"strings.jsonl": `{"text":"x","embedding":["0.6","0.8"]}`,
+		"nested.jsonl":  `{"text":"x","embedding":[[0.6,0.8]]}`,
+		"huge.jsonl":    `{"text":"x","embedding":[0.6,1e39]}`,
+		"short.jsonl":   `{"text":"x","embedding":[0.6]}`,
+	} {
+		source, err := Open(filepath.Join(writeFiles(t, t.TempDir(), name, content), name), Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := describe(source)
+		const note = `a value of "embedding" is no vector, and stays metadata`
+		if !strings.Contains(got, `"embedding":[`) || source.Notes[note] != 1 {
 			t.Errorf("%s: got %s, with the notes %v", name, got, source.Notes)
 		}
 	}

@@ -41,6 +41,8 @@ const minUnnamedDimension = 32
 // otherVectors is the label in Source.LeftOut for vectors that are dropped because the user has named another field.
 const otherVectors = "vectors of other fields"
 
+const noVector = "a value of %.60q is no vector, and stays metadata"
+
 func parseVector(text string) wire.Floats { return postgres.Vector(text, snippet.MaxDimension) }
 
 func isVectorName(name string) bool {
@@ -164,7 +166,7 @@ func (in *input) stringVectors(rec *record) map[string]wire.Floats {
 		case strings.HasPrefix(v.text, "{") && sparseVector.MatchString(v.text):
 			in.Note(fmt.Sprintf("the field %.60q has sparse vectors, which can't be searched, and stay metadata", name))
 		case slices.Contains(rec.vectorColumns, name), in.columns.hasVector(name):
-			in.Note(fmt.Sprintf("a value of %.60q is no vector, and stays metadata", name))
+			in.Note(fmt.Sprintf(noVector, name))
 		}
 	}
 	return vectors
@@ -284,6 +286,9 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 				found = append(found, name)
 				vector = floats
 			}
+		}
+		if !slices.Contains(found, name) && endsLikeVector(name) {
+			in.Note(fmt.Sprintf(noVector, name))
 		}
 	}
 	if rec.parsedList != nil {
