@@ -42,6 +42,12 @@ def test_a_replacement_keeps_id_and_owner_and_has_new_snippets() -> None:
     assert set(snippets.owners[new[0].numbers]) == {new[0].owner}
 
 
+@pytest.mark.parametrize(("has_tenants", "owner"), [(True, "a0"), (False, "")])
+def test_a_first_search_covers_the_same_snippets_in_both_systems(*, has_tenants: bool, owner: str) -> None:
+    snippets = Snippets(DEFINITIONS, 2, has_tenants=has_tenants)
+    assert snippets.query_for(snippets.documents(1, 1, 100)[0]).owner == owner
+
+
 def test_a_row_has_the_median_round_and_needs_right_hits(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -40,10 +40,9 @@ def main() -> None:
         progress(f"starting the servers for {name}")
         with ExitStack() as stack:
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="snipdb-bench-")))
-            snippets = Snippets(definitions, max(1, round(part.owners * args.scale)))
+            snippets = Snippets(definitions, max(1, round(part.owners * args.scale)), has_tenants=part.has_tenants)
             systems: list[System] = [Snipdb(args.program, folder, part.nodes, snippets)]
-            for index in part.indexes:
-                systems += [Weaviate(namespace, folder, part.nodes, snippets, index, has_tenants=part.has_tenants)]
+            systems += [Weaviate(namespace, folder, part.nodes, snippets, index) for index in part.indexes]
             for system in systems:
                 stack.callback(system.stop)
                 system.start()

@@ -63,9 +63,9 @@ def whole(trial: Trial) -> None:
 
 def replicated(trial: Trial) -> None:
     trial.warm_up(trial.snippets.documents(10 * len(trial.snippets.owner_names), 1, 100), put)
-    writes(trial)
-    trial.measure_idle()
+    trial.measure_idle()  # Weaviate's tenants may cost more once they have data, which is no cost of a write.
     trial.idle()
+    writes(trial)
 
 
 class Part(NamedTuple):

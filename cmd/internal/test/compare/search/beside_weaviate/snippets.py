@@ -26,9 +26,10 @@ class Document(NamedTuple):
 class Snippets(Corpus):
     """A corpus that grows by a text and a vector for each snippet that is written."""
 
-    def __init__(self, definitions: list[str], owner_count: int) -> None:
+    def __init__(self, definitions: list[str], owner_count: int, *, has_tenants: bool = True) -> None:
         super().__init__([], np.empty((0, DIMENSION), np.float32))
         self.owner_names = [f"a{number}" for number in range(owner_count)]
+        self.has_tenants = has_tenants
         self.stored: dict[str, Document] = {}
         self._definitions = [text for number, text in enumerate(definitions) if number % 20]
         self._questions = [text for text in definitions[::20] if 6 <= len(text.split()) <= 20]
@@ -86,6 +87,9 @@ class Snippets(Corpus):
         ]
 
     def query_for(self, document: Document) -> Query:
-        """Return a hybrid search that must find the document's first snippet."""
+        """Return a hybrid search that must find the document's first snippet.
+
+        Without tenants, Weaviate searches all snippets. So must snipdb, or it would load only one owner's vectors.
+        """
         number = document.numbers[0]
-        return Query(self.texts[number][:100], self.vectors[number], owner=document.owner)
+        return Query(self.texts[number][:100], self.vectors[number], owner=document.owner if self.has_tenants else "")

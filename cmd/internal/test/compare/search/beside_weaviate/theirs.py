@@ -23,13 +23,11 @@ INDEXES = {"HNSW": Configure.VectorIndex.hnsw, "flat": Configure.VectorIndex.fla
 
 
 class Weaviate(System):
-    def __init__(
-        self, namespace: Namespace, parent: Path, nodes: int, snippets: Snippets, index: str, *, has_tenants: bool
-    ) -> None:
+    def __init__(self, namespace: Namespace, parent: Path, nodes: int, snippets: Snippets, index: str) -> None:
         super().__init__(f"Weaviate, {index}", parent, nodes, snippets)
         self._namespace = namespace
         self._index = index
-        self._tenants = snippets.owner_names if has_tenants else []
+        self._tenants = snippets.owner_names if snippets.has_tenants else []
 
     def start(self) -> None:
         self.servers = self._running.enter_context(self._namespace.serve_weaviate(self.folder, self.ports))
