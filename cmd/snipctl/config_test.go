@@ -24,18 +24,18 @@ func parse(t *testing.T, args []string, env map[string]string, file string) (*cl
 		}
 		args = append(args, "--config", name)
 	}
-	a := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
+	s := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
 	for name, value := range env {
-		a.Environ = append(a.Environ, name+"="+value)
+		s.Environ = append(s.Environ, name+"="+value)
 	}
-	root := a.Root(program.Commands)
+	root := s.Root(program.Commands)
 	var chosen *cobra.Command
 	for _, cmd := range everyCommand(root) {
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { chosen = cmd; return nil }
 	}
 	root.SetArgs(args)
 	err := root.Execute()
-	return a, chosen, err
+	return s, chosen, err
 }
 
 func everyCommand(cmd *cobra.Command) []*cobra.Command {
@@ -124,9 +124,9 @@ func TestUnknownVariables(t *testing.T) {
 
 // No two flags may share an environment variable, and none may have one that Kubernetes sets.
 func TestEnvironmentNamesAreUnique(t *testing.T) {
-	a := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
+	s := &cli.Session{Printer: &display.Printer{Stdout: new(bytes.Buffer), Stderr: new(bytes.Buffer)}}
 	owner := map[string]string{}
-	for _, name := range cli.SettingNames(a.Root(program.Commands)) {
+	for _, name := range cli.SettingNames(s.Root(program.Commands)) {
 		variable := settings.Variable(cli.EnvPrefix, name)
 		if owner[variable] != "" {
 			t.Errorf("%s belongs to %s and to %s", variable, owner[variable], name)

@@ -17,9 +17,9 @@ func TestTableOfAnOverloadedOpenLoop(t *testing.T) {
 	full := bench.Summary{Count: 28, NotStarted: 572, Latency: bench.Latency{P50: 1400, P99: 2900}}
 	calm := bench.Summary{Count: 28, Latency: bench.Latency{P50: 1.4, P99: 2.9}}
 	var b bytes.Buffer
-	a := &display.Printer{Stdout: &b, Output: "table"}
+	p := &display.Printer{Stdout: &b, Output: "table"}
 	r := &bench.WorkflowResult{Create: full, Workflow: full, Embed: calm}
-	if err := printWorkflows(a, []*bench.WorkflowResult{r}); err != nil {
+	if err := printWorkflows(p, []*bench.WorkflowResult{r}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"NOT STARTED", " 572 ", "≥2900ms", " 2.90ms"} {
@@ -56,14 +56,14 @@ func TestQuestionsAreValidated(t *testing.T) {
 
 func TestQuiet(t *testing.T) {
 	for value, want := range map[string]string{"true": "", "false": "a line\n"} {
-		a := &cli.Session{Printer: &display.Printer{Stderr: new(bytes.Buffer)}}
+		s := &cli.Session{Printer: &display.Printer{Stderr: new(bytes.Buffer)}}
 		cmd := new(cobra.Command)
-		env := benchFlags(a, cmd, new(bench.Target))
+		env := benchFlags(s, cmd, new(bench.Target))
 		if err := cmd.Flags().Set("quiet", value); err != nil {
 			t.Fatal(err)
 		}
 		env.Say("a line")
-		if got := a.Stderr.(*bytes.Buffer).String(); got != want {
+		if got := s.Stderr.(*bytes.Buffer).String(); got != want {
 			t.Errorf("--quiet=%s prints %q", value, got)
 		}
 	}

@@ -116,8 +116,8 @@ func TestInterruptedCheckStopsItsScan(t *testing.T) {
 			}
 			return wire.Verification{Node: "n1", Status: wire.VerifyRunning}
 		})
-		a := &cli.Session{Printer: &display.Printer{Stderr: io.Discard}, Timeout: 10 * time.Second}
-		if _, err := scanNode(ctx, a, url, 0); !errors.Is(err, context.Canceled) || stops.Load() != want {
+		s := &cli.Session{Printer: &display.Printer{Stderr: io.Discard}, Timeout: 10 * time.Second}
+		if _, err := scanNode(ctx, s, url, 0); !errors.Is(err, context.Canceled) || stops.Load() != want {
 			t.Errorf("status %d: %v, and the scan was stopped %d times, want %d", status, err, stops.Load(), want)
 		}
 	}

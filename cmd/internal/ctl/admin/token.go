@@ -93,7 +93,7 @@ func tokenRevoke(s *cli.Session) *cobra.Command {
 Repeat it when that shard is back.`,
 	}
 	cmd.RunE = s.Run(func(ctx context.Context, cl *client.Client, args []string) error {
-		// With the same key, a repetition is replayed and asks the shards again, while a mistyped id is still not found.
+		// With the same key, a repetition is replayed and asks the shards again. A mistyped id is still not found.
 		key := fmt.Sprintf("revoke-%x", sha256.Sum256([]byte(args[0])))
 		meta, err := cl.RevokeToken(ctx, args[0], client.IdempotencyKey(key))
 		if err != nil {

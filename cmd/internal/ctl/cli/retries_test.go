@@ -20,12 +20,12 @@ func TestACommandGivesUpIfNoNodeResponds(t *testing.T) {
 	node.Close()
 	url := node.URL
 	var out bytes.Buffer
-	a := &Session{Endpoints: []string{url}, Printer: &display.Printer{Stderr: &out}, Timeout: 30 * time.Second}
+	s := &Session{Endpoints: []string{url}, Printer: &display.Printer{Stderr: &out}, Timeout: 30 * time.Second}
 	ctx, giveUp := context.WithCancelCause(t.Context())
-	a.Retries.giveUp = giveUp
-	a.retrying(client.RetryEvent{Attempt: 1, Err: io.EOF})
-	a.Retries.begin = time.Now().Add(-FirstResponseTimeout)
-	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
+	s.Retries.giveUp = giveUp
+	s.retrying(client.RetryEvent{Attempt: 1, Err: io.EOF})
+	s.Retries.begin = time.Now().Add(-FirstResponseTimeout)
+	s.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
 	if cause := context.Cause(ctx); exitCode(cause) != ExitUnavailable ||
 		!strings.Contains(cause.Error(), "start one") {
 		t.Errorf("after %s: %v", FirstResponseTimeout, cause)
@@ -34,10 +34,10 @@ func TestACommandGivesUpIfNoNodeResponds(t *testing.T) {
 		t.Errorf("meanwhile it said %q", out.String())
 	}
 
-	ctx, a.Retries.giveUp = context.WithCancelCause(t.Context())
-	a.retrying(client.RetryEvent{Attempt: 1, Err: &client.Error{Status: http.StatusServiceUnavailable}})
-	a.Retries.begin = time.Now().Add(-FirstResponseTimeout)
-	a.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
+	ctx, s.Retries.giveUp = context.WithCancelCause(t.Context())
+	s.retrying(client.RetryEvent{Attempt: 1, Err: &client.Error{Status: http.StatusServiceUnavailable}})
+	s.Retries.begin = time.Now().Add(-FirstResponseTimeout)
+	s.retrying(client.RetryEvent{Attempt: 2, Err: io.EOF})
 	if ctx.Err() != nil {
 		t.Errorf("a node had answered before: %v", context.Cause(ctx))
 	}

@@ -156,9 +156,9 @@ func TestExportRenamesACompleteFile(t *testing.T) {
 // "collection create" has no flag for points, and a collection without that setting has other ids and payloads.
 func TestExportOfPointsToStandardOutputPrintsAllSettings(t *testing.T) {
 	var stderr strings.Builder
-	a := &display.Printer{Stderr: &stderr}
+	p := &display.Printer{Stderr: &stderr}
 	indexes := json.RawMessage(`{"user":"keyword"}`)
-	err := exportSettings(a, &wire.Collection{Metric: "dot", PointVector: new("dense"), PointIndexes: &indexes}, "")
+	err := exportSettings(p, &wire.Collection{Metric: "dot", PointVector: new("dense"), PointIndexes: &indexes}, "")
 	const want = `"point_vector":"dense","point_indexes":{"user":"keyword"}`
 	if got := stderr.String(); err != nil || !strings.Contains(got, want) {
 		t.Errorf("%v: %s", err, got)

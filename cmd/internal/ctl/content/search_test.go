@@ -134,8 +134,8 @@ func TestSearchWithoutHitsSaysWhy(t *testing.T) {
 			return c.collection
 		})
 		got := snipctl(t, url, "", append([]string{"search", "notes"}, strings.Fields(c.args)...)...)
-		if got.Code != cli.ExitOK || !strings.HasPrefix(got.ErrOut, c.want) || c.want == "no hits\n" &&
-			got.ErrOut != c.want {
+		if got.Code != cli.ExitOK || !strings.HasPrefix(got.ErrOut, c.want) ||
+			c.want == "no hits\n" && got.ErrOut != c.want {
 			t.Errorf("%s in %+v: %+v, want %q", c.args, c.collection, got, c.want)
 		}
 	}

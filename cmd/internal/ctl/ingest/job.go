@@ -159,15 +159,15 @@ func (j *Job) Import(ctx context.Context) (*Report, error) {
 
 // Sync makes the collection equal to the folder. The report is nil if it hasn't begun.
 func (j *Job) Sync(ctx context.Context) (*Report, error) {
-	files, err := listFiles(j.Name, j.Options)
+	listing, err := listFiles(j.Name, j.Options)
 	if err != nil {
 		return nil, err
 	}
-	return j.sync(ctx, files, nil)
+	return j.sync(ctx, listing, nil)
 }
 
 // sync is Sync for a folder that has these files. untouched is for folderSync.untouched, and may be nil.
-func (j *Job) sync(ctx context.Context, files []files.File, untouched map[string]bool) (*Report, error) {
+func (j *Job) sync(ctx context.Context, listing []files.File, untouched map[string]bool) (*Report, error) {
 	begin := time.Now()
 	o, err := j.collectionOptions(ctx)
 	if err != nil {
@@ -181,7 +181,7 @@ func (j *Job) sync(ctx context.Context, files []files.File, untouched map[string
 	if err != nil {
 		return nil, err
 	}
-	s := newFolderSync(p, files)
+	s := newFolderSync(p, listing)
 	s.untouched = untouched
 	s.force = j.Force
 	if err := s.prepare(ctx, j.DryRun); err != nil {

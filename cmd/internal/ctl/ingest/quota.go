@@ -75,8 +75,8 @@ func (s *folderSync) retryRefused(ctx context.Context, r *importRun, waiting []*
 	return nil
 }
 
-// replace writes the refused documents of some files, and deletes those that wait for nothing else. It reports whether the
-// quota had room for that.
+// replace writes the refused documents of some files, and deletes those that wait for nothing else. It reports whether
+// the quota had room for that.
 func (s *folderSync) replace(
 	ctx context.Context, r *importRun, paths []string, waiting map[string][]*storedDocument,
 ) (bool, error) {

@@ -94,9 +94,9 @@ func (j *Job) Watch(ctx context.Context, show func(*Report, error) error) error 
 	}
 }
 
-// awaitChange waits until the folder differs from files and has stopped changing, or with retry at most for
+// awaitChange waits until the folder differs from listing and has stopped changing, or with retry at most for
 // watchRetry. It returns false if the user has interrupted it.
-func (j *Job) awaitChange(ctx context.Context, files []files.File, retry bool) bool {
+func (j *Job) awaitChange(ctx context.Context, listing []files.File, retry bool) bool {
 	start := time.Now()
 	pause := watchEvery
 	changes := 0
@@ -104,9 +104,9 @@ func (j *Job) awaitChange(ctx context.Context, files []files.File, retry bool) b
 		begin := time.Now()
 		now, _ := listFiles(j.Name, j.Options) // the next run reports the error
 		pause = max(watchEvery, watchShare*time.Since(begin))
-		same := slices.EqualFunc(now, files, sameFile)
+		same := slices.EqualFunc(now, listing, sameFile)
 		if !same {
-			files = now
+			listing = now
 			changes++
 		}
 		hasSettled := same && changes > 0

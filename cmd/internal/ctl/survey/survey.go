@@ -152,7 +152,7 @@ func (v View) foreign(home string) bool {
 }
 
 // Original detects a node that uses another member's id. If the other nodes reach a member with the id of v's node at a
-// different address, original returns that member. Otherwise it returns nil.
+// different address, it returns that member. Otherwise it returns nil.
 func (v View) Original(views []View) *wire.NodeStatus {
 	own := v.statusOf(v.Node)
 	if own == nil {
