@@ -72,6 +72,9 @@ type Reclaimer struct {
 	compactsAlone atomic.Bool
 	// roomWanted makes the next round of Reclaim compact, whatever its estimate of the waste.
 	roomWanted atomic.Bool
+	// filesReplaced makes the next round of Reclaim ask for a snapshot. Tombstones were compacted on a disk that
+	// is nearly low, and the old snapshot keeps the files that had them.
+	filesReplaced atomic.Bool
 	// turn is the mutex of inTurn.
 	turn *semaphore.Weighted
 	// lastSample is nil until the waste has been sampled.
@@ -105,6 +108,7 @@ func (r *Reclaimer) Reclaim(
 	}
 	files := r.db.AllFileBytes()
 	wanted := r.roomWanted.Swap(false)
+	filesReplaced := r.filesReplaced.Swap(false)
 	var compact func() error
 	switch {
 	case wanted || r.Jammed.Load() || r.worth(waste.total, files):
@@ -121,7 +125,7 @@ func (r *Reclaimer) Reclaim(
 	default:
 		r.MissingBytes.Store(0)
 		// The database is lean, but the snapshot may still keep much larger files alive.
-		return r.worth(snapshot-min(snapshot, files), snapshot), nil
+		return filesReplaced || r.worth(snapshot-min(snapshot, files), snapshot), nil
 	}
 	stop := r.WatchCompaction(ctx, isLive)
 	defer stop()

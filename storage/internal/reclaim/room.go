@@ -92,7 +92,11 @@ func (r *Reclaimer) compactIfItFits(cf int, keys keyRange) (fits bool, err error
 	if r.rangeInput(cf, keys) > r.roomAbove(r.usualFloor()) {
 		return false, nil
 	}
-	return true, r.db.CompactRange(cf, keys.lo, keys.hi)
+	err = r.db.CompactRange(cf, keys.lo, keys.hi)
+	if r.isNearlyLow() {
+		r.filesReplaced.Store(true)
+	}
+	return true, err
 }
 
 // compactAbove runs manual compactions, and cancels them when the free space falls to floor or ctx ends.

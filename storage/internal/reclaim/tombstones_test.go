@@ -179,8 +179,10 @@ func TestTombstonesAreCompactedWheneverThatFits(t *testing.T) {
 			if left := tombstonesIn(t, db, rocks.Meta); (left < rocks.ManyTombstones) != test.compacted {
 				t.Errorf("%d tombstones are left", left)
 			}
-			if again, err := db.reclaimOnce(t.Context()); again || err != nil {
-				t.Errorf("Reclaim finds more to do: %v, %v", again, err)
+			for _, want := range []bool{test.compacted, false} {
+				if again, err := db.reclaimOnce(t.Context()); again != want || err != nil {
+					t.Errorf("Reclaim asks for a snapshot: %v, want %v: %v", again, want, err)
+				}
 			}
 		})
 	}
