@@ -37,6 +37,9 @@ func TestAPurgeWithoutRoomCancelsNoOtherCompaction(t *testing.T) {
 
 func TestAPurgeReadsTheRoomAnewBeforeItGivesUp(t *testing.T) {
 	w := newWasteful(t, smallDisk(t, 128*mib))
+	// A compaction that RocksDB postpones counts as running. The purge would wait a minute for it, because no node
+	// renews the room here.
+	must(t, w.db.SetAutoCompactions(false))
 	w.db.shared.SetRoom(0)
 	must(t, w.Purge(t.Context(), storage.PurgeHooks{Step: func(string) {}, ReleaseViews: func() {}}))
 
