@@ -21,7 +21,7 @@ const (
 	exitWait   = writeLimit + 15*time.Second
 	// diskBytes is the size of a node's disk: more than an hour of chaos writes.
 	diskBytes = 1 << 30
-	// lowBytes is its low-water mark. A disk with more room refuses writes, but
+	// lowBytes is its threshold. A disk with more room refuses writes, but
 	// is not full.
 	lowBytes = 48 << 20
 	// hour in milliseconds, as clocks are set.
@@ -109,7 +109,7 @@ func (r *Run) hangDisk(p Planned) {
 	reads()
 }
 
-// fullDisk fills a node's disk, completely or below its low-water mark, and gives
+// fullDisk fills a node's disk, completely or below its threshold, and gives
 // the space back. The process may abort, as RocksDB of Debian 12 does. It is then
 // restarted on the full disk, as a service manager would.
 func (r *Run) fullDisk(p Planned, n *proctest.Node) {
