@@ -40,7 +40,7 @@
 //     PutDocument and DeleteDocument (batch_docs.go). Read them in list.go, with cursor.go, or in candidateIDs
 //     (search_select.go).
 //
-// # A new kind of row in a slot's migration
+// # A new step in a slot's migration
 //
 // A new kind of row needs a key in keys.go, a line in the table of DESIGN.md, and a scan in migrate.go that can go on
 // from a cursor, like View.EachIDEntry. Make it a kind of listing: Batch.DeleteCollection and the state checksum then
