@@ -70,6 +70,9 @@ func TestAServersLimitOfTextsIsLearned(t *testing.T) {
 			n.add(0, fmt.Sprint("text ", i))
 		}
 		m := &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
+			// The fake clock advances only when all goroutines wait. So the leader has handled every earlier answer
+			// before this one arrives, and the scheduler can't change how many batches begin with an outdated limit.
+			time.Sleep(time.Millisecond)
 			return len(texts) > 10 && refuse(w, 413, "batch size > maximum allowed batch size 10")
 		}}
 		embedding(t, n, m, Options{})
