@@ -21,7 +21,7 @@ const (
 type StateStatus struct {
 	// Hash is the one at the applied index.
 	Hash HashPoint `json:"hash"`
-	// Point is the one at the newest mark. All nodes have marks at the same indices.
+	// Point is the newest recorded hash. All nodes record theirs at the same indices.
 	Point *HashPoint `json:"point,omitempty"`
 	// ComparedIndex is the newest index at which this node agreed with a majority.
 	ComparedIndex uint64 `json:"compared_index"`

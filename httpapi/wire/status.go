@@ -2,7 +2,7 @@ package wire
 
 import "github.com/snipdb/snipdb/cluster/status"
 
-// What a node reports about itself and its cluster. Package status describes these types and their fields.
+// What a node reports about itself and its cluster. Package cluster/status describes the fields of these types.
 type (
 	Identity         = status.Identity
 	Status           = status.Status

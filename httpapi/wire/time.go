@@ -6,7 +6,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/jsontype"
 )
 
-// Time is a time in a response: UTC, RFC 3339, always with milliseconds. It embeds a time.Time.
+// Time embeds a time.Time, so Time{Time: t} makes one. In JSON it is UTC, RFC 3339, and always has milliseconds.
 type Time = jsontype.Time
 
 // Expiry is a document's expiry time, or "never", which is null in JSON. The zero value is an absent field.

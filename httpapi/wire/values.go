@@ -9,7 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/jsontype"
 )
 
-// Floats is a vector as a JSON array of numbers.
+// Floats is a []float32 that holds a vector. In JSON it is an array of numbers.
 type Floats = jsontype.Floats
 
 // ErrFloatRange is the error of a number that float32 can't hold.
