@@ -14,6 +14,9 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
+// sampledRows is how many rows stand for a whole file in guardLengths, since a file's vectors come from one model.
+const sampledRows = 250
+
 // ownDimension returns the dimension of the vector that an item brings from another database, or 0.
 func ownDimension(item *files.Item) int {
 	if item.Err != nil || item.Exported || len(item.Doc.Snippets) == 0 {
@@ -23,7 +26,8 @@ func ownDimension(item *files.Item) int {
 }
 
 // guardLengths keeps an import that creates its collection from scaling vectors, unless a metric is named. It scans the
-// beginning of the source, because a repetition would no longer be refused once the collection exists.
+// beginning of the source, because a repetition would no longer be refused once the collection exists. The import
+// itself ends at a later vector that it would scale.
 func (j *Job) guardLengths(ctx context.Context) error {
 	if j.Metric != "" || j.Options.DropVectors {
 		return nil
@@ -33,7 +37,8 @@ func (j *Job) guardLengths(ctx context.Context) error {
 		return nil // the import meets any other error again
 	}
 	j.Options.UnitVectors = true
-	if !j.canReadTwice() || !j.isFolder() && files.IsOneDocument(j.Name) {
+	isFile := !j.isFolder()
+	if !j.canReadTwice() || isFile && files.IsOneDocument(j.Name) {
 		return nil
 	}
 	o := j.Options
@@ -42,15 +47,18 @@ func (j *Job) guardLengths(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	size := 0
+	size, rows := 0, 0
 	for item := range source.Items {
 		size += item.Size()
+		if item.Err == nil && !item.NullVector {
+			rows++
+		}
 		switch {
 		case ctx.Err() != nil:
 			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
 		case errors.Is(item.Err, files.ErrNoMetric):
 			return fmt.Errorf("%s: %w", cmp.Or(item.File, j.Name), item.Err)
-		case size > maxHeldBytes:
+		case size > maxHeldBytes, isFile && rows == sampledRows:
 			return nil
 		}
 	}

@@ -56,3 +56,28 @@ func TestANewCollectionScalesNoVectorUnasked(t *testing.T) {
 		wantVector(f.URL())
 	}
 }
+
+// Only the first rows of a file are read twice. Rows that wait for a vector don't count among them.
+func TestALateVectorIsNotScaled(t *testing.T) {
+	t.Parallel()
+	base := serveWithModel(t, new(tunedModel))
+	for name, test := range map[string]struct {
+		earlier    string
+		collection int
+	}{"unit": {`"[0.6,0.8]"`, http.StatusOK}, "null": {"", http.StatusNotFound}} {
+		text := "id,content,embedding\n"
+		for i := range 1000 {
+			text += fmt.Sprintf("a%d,one,%s\n", i, test.earlier)
+		}
+		f := newFolder(t, base, name, t.TempDir())
+		f.Write("table.csv", text+"b,two,\"[3,4]\"\n")
+		f.Dir += "/table.csv"
+		wantText(t, fmt.Sprint(importFolder(f).Err), `"b" has the length 5`, "--metric")
+		if status, _ := nodetest.Send(t, "GET", f.URL()+"/docs/b", ""); status != http.StatusNotFound {
+			t.Errorf("%s: the vector is stored", name)
+		}
+		if status, _ := nodetest.Send(t, "GET", f.URL(), ""); status != test.collection {
+			t.Errorf("%s: the collection answers %d, want %d", name, status, test.collection)
+		}
+	}
+}
