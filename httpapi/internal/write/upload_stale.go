@@ -205,7 +205,7 @@ func (u *upload) each(ctx context.Context, q snippet.ListQuery, visit func(*snip
 
 func (f *staleFinder) add(d *snippet.Document) {
 	key, doc := string(d.Key()), headerOf(d)
-	if f.seen[key] {
+	if f.seen[key] || f.isInFile(key, doc) { // most are in the file, and need no decoding of their metadata
 		return
 	}
 	// A client may have given its own document an id like faq.csv:9. It has no mark then, unlike the file's rows.
@@ -218,6 +218,11 @@ func (f *staleFinder) add(d *snippet.Document) {
 	}
 }
 
+func (f *staleFinder) isInFile(key string, doc *wire.Document) bool {
+	// The second test is for global ids, where a row that names no owner keeps the owner of the document it replaces.
+	return f.inFile[snippet.KeyOf(doc.ID, f.u.ownerOf(doc.Owner))] || f.inFile[snippet.Key(key)]
+}
+
 // isStale judges a document that came from a file with the upload's name. It says yes at most once for each, although a
 // document may be found both by its id and by its mark.
 func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
@@ -225,11 +230,9 @@ func (f *staleFinder) isStale(key string, doc *wire.Document) bool {
 	if f.u.options.IsForOneOwner() && owner != f.u.uploader() {
 		return false // even if an earlier upload of this owner has written it
 	}
-	// The second test is for global ids, where a row that names no owner keeps the owner of the document it replaces.
-	inFile := f.inFile[snippet.KeyOf(doc.ID, owner)] || f.inFile[snippet.Key(key)]
 	// A replay of this upload must not undo a later one.
 	ofLaterUpload := doc.UpdatedAt.UnixMilli() > f.beganMs
-	if inFile || ofLaterUpload || f.seen[key] || !f.u.mayBeEarlierVersion(doc) {
+	if f.isInFile(key, doc) || ofLaterUpload || f.seen[key] || !f.u.mayBeEarlierVersion(doc) {
 		return false
 	}
 	f.seen[key] = true
