@@ -56,6 +56,8 @@ type Job struct {
 	ownersToken bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
+	// readsAhead is set by guardLengths until openToWrite has checked the beginning of the file.
+	readsAhead bool
 	// comparesModels is set by collectionOptions if the import must check an embedder's vectors: see oldvectors.go.
 	comparesModels bool
 }
@@ -71,7 +73,7 @@ func (j *Job) Configure(ctx context.Context) error {
 	if err := j.importSettings(ctx, in); err != nil {
 		return err
 	}
-	if err := j.guardLengths(ctx); err != nil {
+	if err := j.guardLengths(ctx, in); err != nil {
 		return err
 	}
 	if in == (wire.CollectionInput{}) {
@@ -192,7 +194,7 @@ func (j *Job) sync(ctx context.Context, listing []files.File, untouched map[stri
 	}
 	o.Previous = s
 	s.options = o
-	source, err := j.Open(o)
+	source, err := j.openToWrite(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -57,27 +57,23 @@ func TestANewCollectionScalesNoVectorUnasked(t *testing.T) {
 	}
 }
 
-// Only the first rows of a file are read twice. Rows that wait for a vector don't count among them.
-func TestALateVectorIsNotScaled(t *testing.T) {
+// If the first rows created the collection, a repetition would scale the vector.
+func TestALateVectorKeepsTheCollectionFromBeingCreated(t *testing.T) {
 	t.Parallel()
 	base := serveWithModel(t, new(tunedModel))
-	for name, test := range map[string]struct {
-		earlier    string
-		collection int
-	}{"unit": {`"[0.6,0.8]"`, http.StatusOK}, "null": {"", http.StatusNotFound}} {
-		text := "id,content,embedding\n"
-		for i := range 1000 {
-			text += fmt.Sprintf("a%d,one,%s\n", i, test.earlier)
+	for name, earlier := range map[string]string{"unit": `,"vector":[0.6,0.8]`, "null": `,"vector":null`, "none": ""} {
+		var text strings.Builder
+		for i := range 6000 {
+			fmt.Fprintf(&text, `{"id":"a%d","text":"one"%s}`+"\n", i, earlier)
 		}
 		f := newFolder(t, base, name, t.TempDir())
-		f.Write("table.csv", text+"b,two,\"[3,4]\"\n")
-		f.Dir += "/table.csv"
-		wantText(t, fmt.Sprint(importFolder(f).Err), `"b" has the length 5`, "--metric")
-		if status, _ := nodetest.Send(t, "GET", f.URL()+"/docs/b", ""); status != http.StatusNotFound {
-			t.Errorf("%s: the vector is stored", name)
-		}
-		if status, _ := nodetest.Send(t, "GET", f.URL(), ""); status != test.collection {
-			t.Errorf("%s: the collection answers %d, want %d", name, status, test.collection)
+		f.Write("rows.jsonl", text.String()+`{"id":"b","text":"two","vector":[3,4]}`)
+		f.Dir += "/rows.jsonl"
+		for _, flags := range [][]string{nil, {"--sync"}, {"--only-missing"}, {"--ids", "per_owner"}} {
+			wantText(t, fmt.Sprint(importFolder(f, flags...).Err), `"b" has the length 5`, "--metric")
+			if status, _ := nodetest.Send(t, "GET", f.URL(), ""); status != http.StatusNotFound {
+				t.Fatalf("%s with %v: the collection is created", name, flags)
+			}
 		}
 	}
 }
