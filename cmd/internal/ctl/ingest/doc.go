@@ -8,7 +8,7 @@
 //   - job.go has the entry points, and settings.go creates the collection of an export.
 //   - existing.go compares the settings of an export with a collection that exists already.
 //   - oldvectors.go leaves out the vectors from before a change of model.
-//   - vectors.go creates the collection of a table with vectors, and lengths.go refuses those that it would scale.
+//   - vectors.go creates the collection of a table with vectors, and checks its metric.
 //   - run.go sends the documents as lines of a bulk import, and keeps the report.
 //   - large.go writes what is too large for a line, and deletes the former parts of a shortened text.
 //   - missing.go takes the place of run.go and large.go for --only-missing.

@@ -56,8 +56,6 @@ type Job struct {
 	ownersToken bool
 	// createdForVectors is set if createForOwnVectors has created the collection.
 	createdForVectors bool
-	// readsAhead is set by guardLengths until openToWrite has checked the beginning of the file.
-	readsAhead bool
 	// comparesModels is set by collectionOptions if the import must check an embedder's vectors: see oldvectors.go.
 	comparesModels bool
 }
@@ -73,7 +71,7 @@ func (j *Job) Configure(ctx context.Context) error {
 	if err := j.importSettings(ctx, in); err != nil {
 		return err
 	}
-	if err := j.guardLengths(ctx, in); err != nil {
+	if err := j.guardLengths(ctx); err != nil {
 		return err
 	}
 	if in == (wire.CollectionInput{}) {
@@ -194,7 +192,7 @@ func (j *Job) sync(ctx context.Context, listing []files.File, untouched map[stri
 	}
 	o.Previous = s
 	s.options = o
-	source, err := j.openToWrite(ctx, o)
+	source, err := j.Open(o)
 	if err != nil {
 		return nil, err
 	}

@@ -315,7 +315,7 @@ func (j *Job) importNamed(ctx context.Context, o files.Options) (*Report, error)
 	if len(earlier.files) > 0 { // without a Previous, an empty folder is an error
 		p.options.Previous = earlier
 	}
-	source, err := j.openToWrite(ctx, p.options)
+	source, err := j.Open(p.options)
 	if err != nil {
 		return nil, err
 	}

@@ -1,11 +1,14 @@
 package ingest
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"slices"
 
+	"github.com/snipdb/snipdb/cmd/internal/ctl/remote"
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -17,6 +20,41 @@ func ownDimension(item *files.Item) int {
 		return 0
 	}
 	return len(item.Doc.Snippets[0].Vector)
+}
+
+// guardLengths keeps an import that creates its collection from scaling vectors, unless a metric is named. It scans the
+// beginning of the source, because a repetition would no longer be refused once the collection exists.
+func (j *Job) guardLengths(ctx context.Context) error {
+	if j.Metric != "" || j.Options.DropVectors {
+		return nil
+	}
+	const withoutCreating = true
+	if _, _, err := j.collection(j.Options).settings(ctx, withoutCreating); !remote.IsMissing(err) {
+		return nil // the import meets any other error again
+	}
+	j.Options.UnitVectors = true
+	if !j.canReadTwice() || !j.isFolder() && files.IsOneDocument(j.Name) {
+		return nil
+	}
+	o := j.Options
+	o.Previous = needsNoScan(nil)
+	source, err := j.Open(o)
+	if err != nil {
+		return err
+	}
+	size := 0
+	for item := range source.Items {
+		size += item.Size()
+		switch {
+		case ctx.Err() != nil:
+			return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		case errors.Is(item.Err, files.ErrNoMetric):
+			return fmt.Errorf("%s: %w", cmp.Or(item.File, j.Name), item.Err)
+		case size > maxHeldBytes:
+			return nil
+		}
+	}
+	return nil
 }
 
 // needsNoEmbedder reports whether the source has vectors that may not fit the default embedder. A pipe can't be
