@@ -19,8 +19,13 @@ func Python(t *testing.T, requirements, unchecked string) string {
 	if testing.Short() {
 		t.Skip("installs and runs a program")
 	}
+	goMod, err := exec.Command("go", "env", "GOMOD").Output()
+	if err != nil {
+		t.Fatalf("go env GOMOD: %v", err)
+	}
+	root := filepath.Dir(strings.TrimSpace(string(goMod)))
 	folder, file := filepath.Split(requirements)
-	cmd := exec.Command("../../clients/python/venv.sh", file) // every such folder is two levels below httpapi
+	cmd := exec.Command(filepath.Join(root, "httpapi/clients/python/venv.sh"), file)
 	cmd.Dir = folder
 	output, err := cmd.Output()
 	var exit *exec.ExitError
@@ -30,8 +35,8 @@ func Python(t *testing.T, requirements, unchecked string) string {
 		t.Fatalf("%s: %v\n%s", requirements, err, exit.Stderr)
 	case errors.As(err, &exit):
 		t.Skipf("%s: %s", unchecked, exit.Stderr)
-	default:
-		t.Skipf("%s: %v", unchecked, err)
+	default: // the script didn't start, which no missing tool or registry explains
+		t.Fatalf("%s: %v", requirements, err)
 	}
 	return strings.TrimSpace(string(output))
 }
