@@ -7,7 +7,8 @@ cd "$(dirname "$0")"
 
 out=$(mktemp -d)
 trap 'rm -rf "$out"' EXIT
-node_modules/.bin/tsc --allowJs --noCheck --noResolve --removeComments --module commonjs --target es2022 --outDir "$out" src/*.js
+node_modules/.bin/tsc --ignoreConfig --allowJs --noCheck --noResolve --removeComments --module commonjs --target es2026 \
+  --outDir "$out" src/*.js
 cp src/*.d.ts "$out"
 echo '{ "type": "commonjs" }' >"$out/package.json"
 if [ "${1:-}" = --check ]; then

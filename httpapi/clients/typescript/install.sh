@@ -4,8 +4,8 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 
-node -e 'process.exit(parseInt(process.versions.node) < 20 ? 1 : 0)' || {
-  echo "Node.js 20 or newer is needed" >&2
+node -e 'process.exit(parseInt(process.versions.node) < 26 ? 1 : 0)' || {
+  echo "Node.js 26 or newer is needed" >&2
   exit 1
 }
 folder=${XDG_CACHE_HOME:-$HOME/.cache}/snipdb/node-$(sha256sum <package-lock.json | cut -c 1-16)

@@ -19,7 +19,7 @@ exports.refusesFile = refusesFile;
 async function filesOf(folder, { skip, noIgnore }, skipped) {
     const fs = builtin("node:fs/promises");
     if (!fs)
-        throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
+        throw new TypeError("snipdb: putFolder needs Node.js; elsewhere, call putFile for each file");
     if (typeof folder !== "string")
         throw new TypeError("snipdb: a folder is a path, as a string");
     const { Buffer } = builtin("node:buffer");

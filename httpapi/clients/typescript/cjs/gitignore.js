@@ -26,7 +26,7 @@ function isIgnored(rules, path, isFolder) {
     const matching = rules.filter(({ folder, pattern, foldersOnly }) => (isFolder || !foldersOnly) && pattern.test(path.slice(folder.length + 1)));
     return matching.at(-1)?.negated === false;
 }
-const fromWindows1252 = (bytes) => new TextDecoder("windows-1252").decode(bytes, { stream: true });
+const fromWindows1252 = (bytes) => new TextDecoder("windows-1252").decode(bytes);
 exports.fromWindows1252 = fromWindows1252;
 function decode(content) {
     const isUTF16 = content[0] === 0xff && content[1] === 0xfe;

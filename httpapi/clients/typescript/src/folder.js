@@ -33,7 +33,7 @@ export const refusesFile = (error) =>
  */
 export async function filesOf(folder, { skip, noIgnore }, skipped) {
   const fs = builtin("node:fs/promises");
-  if (!fs) throw new TypeError("snipdb: putFolder needs Node.js 20.16 or newer; elsewhere, call putFile for each file");
+  if (!fs) throw new TypeError("snipdb: putFolder needs Node.js; elsewhere, call putFile for each file");
   if (typeof folder !== "string") throw new TypeError("snipdb: a folder is a path, as a string");
   const { Buffer } = builtin("node:buffer");
   const real = await fs.realpath(folder);

@@ -56,11 +56,11 @@ export function isIgnored(rules, path, isFolder) {
 }
 
 /**
- * Decodes the usual encoding of old files from Windows. Without `stream`, some versions of Node.js take it for Latin-1.
+ * Decodes the usual encoding of old files from Windows.
  *
  * @param {Uint8Array} bytes
  */
-export const fromWindows1252 = (bytes) => new TextDecoder("windows-1252").decode(bytes, { stream: true });
+export const fromWindows1252 = (bytes) => new TextDecoder("windows-1252").decode(bytes);
 
 /** @param {Uint8Array} content */
 function decode(content) {
