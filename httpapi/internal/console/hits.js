@@ -68,7 +68,7 @@ function wordSplitter(hit) {
     .map(
       (word) =>
         (/^\p{Ll}/u.test(word) ? "(?<![\\p{Ll}\\p{Lu}])" : "") +
-        word.replace(/[\\^$.*+?()[\]{}|/]/g, "\\$&") +
+        RegExp.escape(word) +
         (/[\p{Ll}\p{Lu}]$/u.test(word) ? "(?!\\p{Ll})" : ""),
     );
   const pattern = new RegExp(`(${patterns.join("|")})`, "u");

@@ -5,7 +5,7 @@ import { reservedFields } from "./facts.js";
 
 /** @typedef {Record<string, unknown>} Metadata */
 
-/** Newer browsers can keep the digits of a number. TypeScript's library doesn't have these functions yet. */
+/** Only newer browsers can keep the digits of a number, but TypeScript takes these functions for granted. */
 const { rawJSON, isRawJSON } = /** @type {any} */ (JSON);
 
 /**
