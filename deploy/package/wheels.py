@@ -13,6 +13,7 @@ import base64
 import hashlib
 import re
 import sys
+import tomllib
 import zipfile
 from pathlib import Path
 
@@ -42,13 +43,6 @@ def snipctl() -> None:
 
 def client_project() -> dict:
     """Return the table [project] of the client's pyproject.toml."""
-    try:
-        import tomllib
-    except ImportError:  # Python 3.10
-        try:
-            import tomli as tomllib
-        except ImportError:
-            sys.exit("building the wheel needs Python 3.11 or newer, or the package tomli")
     return tomllib.loads((CLIENT / "pyproject.toml").read_text("utf-8"))["project"]
 
 
@@ -73,7 +67,7 @@ def metadata(name: str, version: str) -> str:
         fields += [f"Requires-Dist: {dependency}" for dependency in project["dependencies"]]
     else:
         fields += [f"Version: {version}", f"Summary: Server and command-line client of {SUMMARY}"]
-        fields += ["Requires-Python: >=3.10"]
+        fields += ["Requires-Python: >=3.15"]
     return "".join(f"{field}\n" for field in fields)
 
 

@@ -3,8 +3,6 @@
 python bench.py http://127.0.0.1:8001
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 import time

@@ -3,12 +3,14 @@
 #
 #   venv.sh requirements-dev.txt ...
 #
-# They are installed once, below the user's cache folder. Without Python 3.10 or the registry it fails, and says why.
-# A registry that is too slow is none.
+# They are installed once, below the user's cache folder. Without Python 3.15 or the registry it fails, and says why.
+# A registry that is too slow is none. For packages that have no build for 3.15, PYTHON may name an older Python.
 set -euo pipefail
 
-version=$(python3 -c 'import sys; print("%d.%d" % sys.version_info[:2]); sys.exit(sys.version_info < (3, 10))') || {
-  echo "Python 3.10 or newer is needed, python3 is ${version:-missing}" >&2
+python=${PYTHON:-python3}
+version=$("$python" -c 'import sys; print("%d.%d" % sys.version_info[:2]); sys.exit(sys.version_info < (3, 15))') ||
+  [[ $version && $python != python3 ]] || {
+  echo "Python 3.15 or newer is needed, $python is ${version:-missing}" >&2
   exit 1
 }
 folder=${XDG_CACHE_HOME:-$HOME/.cache}/snipdb/python-$version-$(cat "$@" | sha256sum | cut -c 1-16)
@@ -18,7 +20,7 @@ flock 9
 if [ ! -e "$folder/installed" ] || [ ! -x "$folder/bin/python" ]; then # Python may have moved
   rm -rf "$folder"
   {
-    python3 -m venv "$folder"
+    "$python" -m venv "$folder"
     timeout --verbose --foreground 4m "$folder/bin/pip" install --quiet --disable-pip-version-check --retries 1 "${@/#/--requirement=}"
   } >&2
   touch "$folder/installed"

@@ -243,9 +243,6 @@ func TestPythonInstallWithoutGo(t *testing.T) {
 	cmd := pythonCommand(t, nil, ".", python, "-m", "pip", "install", "--target", t.TempDir(), packageSource)
 	cmd.Env = append(cmd.Env, "PATH="+path)
 	output, err := cmd.CombinedOutput()
-	if noRegistry.Match(output) { // Python 3.10 needs a package to run the backend
-		t.Skipf("pip's errors: %s", output)
-	}
 	want := regexp.MustCompile(`(?s)Go is not installed.*make wheel.*pip install \./httpapi/clients/python`)
 	if err == nil || !want.Match(output) || strings.Contains(string(output), "Traceback") {
 		t.Errorf("%v: %s", err, output)

@@ -1,7 +1,5 @@
 """A collection with ids per owner, in which several owners use the same ids."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

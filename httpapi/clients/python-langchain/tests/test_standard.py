@@ -1,7 +1,5 @@
 """LangChain's own suites."""
 
-from __future__ import annotations
-
 import pytest
 import snipdb
 from langchain_core.vectorstores import VectorStore

@@ -1,7 +1,7 @@
 """Makes each call on documents. TestPythonCoversTheAPI compares the requests with openapi.json."""
 
 import sys
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from typing import Any
 
 import snipdb
@@ -23,7 +23,7 @@ notes.page(order="id", cursor=notes.page(limit=1).next_cursor, vectors=True, par
 cursor = [*notes.changes(vectors=True)][-1].cursor
 next(notes.changes(cursor, follow=True, on_caught_up=lambda _: notes.delete(["a"])))
 
-now = datetime.now(timezone.utc)
+now = datetime.now(UTC)
 times: dict[str, Any] = {"created_since": now, "created_before": now, "updated_since": now, "updated_before": now}
 for where in ({"n": "short"}, {"n": "too long for a URL" * 500}):
     notes.page(where, order_by="n", **times)

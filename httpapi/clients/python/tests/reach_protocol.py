@@ -1,7 +1,5 @@
 """Shared code of the Python programs that make the calls for the table-driven test in cmd/internal/test/reach."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import json
@@ -81,5 +79,5 @@ def _value(name: str, value: Any) -> Any:
     if name == "owners":
         return [_value("owner", owner) for owner in value]
     if name.endswith(("_since", "_before")):
-        return datetime.fromisoformat(value.replace("Z", "+00:00"))
+        return datetime.fromisoformat(value)
     return value

@@ -1,7 +1,5 @@
 """Stores folders for the table of scenarios in cmd/internal/test/e2e: a request in each line, and a result for each."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """The cases that all clients of snipdb pass, with mock responses and a fake clock."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,11 +1,9 @@
 """Keeping a chat, and asking about it in the user's time, with real nodes."""
 
-from __future__ import annotations
-
 import json
 import re
 from concurrent.futures import ThreadPoolExecutor
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -103,8 +101,8 @@ def test_yesterday_is_the_users(notes: Any, call: str) -> None:
 
 @pytest.mark.parametrize("call", ["search", "recall"])
 def test_results_have_the_users_offset(notes: Any, call: str) -> None:
-    created = datetime(2025, 12, 31, 2, tzinfo=timezone.utc)
-    notes.put("chat", "logo", created_at=created, expires_at=datetime(9999, 12, 31, 23, tzinfo=timezone.utc))
+    created = datetime(2025, 12, 31, 2, tzinfo=UTC)
+    notes.put("chat", "logo", created_at=created, expires_at=datetime(9999, 12, 31, 23, tzinfo=UTC))
     for now, shown in (
         ("2026-01-01T10:00:00-08:00", "2025-12-30T18:00:00"),
         (datetime(2026, 1, 1, tzinfo=TOKYO), "2025-12-31T11:00:00"),
@@ -140,7 +138,7 @@ def say(recipe: dict[str, Any], thread: str, message: str, reply: str = "Noted."
 
 def test_the_manuals_recipe_keeps_files_and_turns_apart(recipe: dict[str, Any]) -> None:
     passages = [f"What did we talk about today? We talk about rule {n}." for n in range(30)]
-    created = datetime(2025, 12, 31, 20, tzinfo=timezone.utc)
+    created = datetime(2025, 12, 31, 20, tzinfo=UTC)
     recipe["memory"].put("rules", passages, metadata={"thread": "trip"}, created_at=created)
 
     prompt = json.loads(say(recipe, "trip", "What did we talk about today?"))

@@ -3,8 +3,6 @@
 With TLS, a thread whose socket is closed goes on to read and write whichever file gets the socket's descriptor.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import subprocess

@@ -1,7 +1,5 @@
 """The level of reads."""
 
-from __future__ import annotations
-
 from typing import Any
 from uuid import uuid4
 

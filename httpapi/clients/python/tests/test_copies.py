@@ -1,12 +1,10 @@
 """The times of documents that are read and put again, with real nodes."""
 
-from __future__ import annotations
-
 import json
 import pickle
 from copy import deepcopy
 from dataclasses import asdict, make_dataclass, replace
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from inspect import signature
 from typing import Any
 from uuid import uuid4
@@ -89,9 +87,9 @@ def test_the_constructor_shows_its_parameters() -> None:
 
 
 def test_recall_lists_copies_by_their_times(source: Any) -> None:
-    source.put("older", "text", created_at=datetime(2019, 1, 1, tzinfo=timezone.utc))
+    source.put("older", "text", created_at=datetime(2019, 1, 1, tzinfo=UTC))
     assert [fact.saved_at.year for fact in source.recall(by_saved=True)] == [2022, 2019]
-    between = datetime(2021, 6, 1, tzinfo=timezone.utc)
+    between = datetime(2021, 6, 1, tzinfo=UTC)
     assert [fact.id for fact in source.recall(saved_since=between)] == ["n1"]
     assert [fact.id for fact in source.recall(saved_before=between)] == ["older"]
 

@@ -1,7 +1,5 @@
 """An agent's memory, with real nodes."""
 
-from __future__ import annotations
-
 import json
 import pickle
 from typing import Any

@@ -1,7 +1,5 @@
 """The fields of the results, which programs convert with asdict and astuple, and keep in pickles."""
 
-from __future__ import annotations
-
 import json
 import pickle
 from base64 import b64decode

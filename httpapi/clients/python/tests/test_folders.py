@@ -1,7 +1,5 @@
 """Folders, files with the same name, batches, and the warning of a collection without an embedder."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

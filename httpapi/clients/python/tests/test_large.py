@@ -1,7 +1,5 @@
 """Documents that are larger than a log entry, with real nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 from uuid import uuid4

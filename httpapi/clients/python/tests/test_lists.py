@@ -1,11 +1,9 @@
 """Pages, orders, conditions on time, changes by filter, and documents that go to another owner."""
 
-from __future__ import annotations
-
 import copy
 import json
 from dataclasses import asdict, replace
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import uuid4
 
@@ -13,7 +11,7 @@ import pytest
 
 import snipdb
 
-START = datetime(2020, 1, 1, tzinfo=timezone.utc)
+START = datetime(2020, 1, 1, tzinfo=UTC)
 GUEST, ANA, BEN = (snipdb.Owner("user", name) for name in ("guest", "ana", "ben"))
 
 

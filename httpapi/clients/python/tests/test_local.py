@@ -1,7 +1,5 @@
 """snipdb.local(), with the server that TestPythonClient has put into the PATH."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import multiprocessing

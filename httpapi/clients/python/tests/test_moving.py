@@ -1,7 +1,5 @@
 """Tables and vectors that come from another database."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

@@ -1,11 +1,9 @@
-from __future__ import annotations
-
 import array
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import asdict
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -15,8 +13,8 @@ import pytest
 import snipdb
 from snipdb._data import document, snippets
 
-JANUARY = datetime(2026, 1, 2, tzinfo=timezone.utc)
-FEBRUARY = datetime(2026, 2, 3, tzinfo=timezone.utc)
+JANUARY = datetime(2026, 1, 2, tzinfo=UTC)
+FEBRUARY = datetime(2026, 2, 3, tzinfo=UTC)
 
 
 def test_put_and_get(notes: Any) -> None:
@@ -26,7 +24,7 @@ def test_put_and_get(notes: Any) -> None:
     assert found.metadata == stored.metadata == {"n": 1, "none": None}
     assert found.revision == stored.revision
     assert found.created_at == stored.created_at
-    assert abs(found.created_at - datetime.now(timezone.utc)) < timedelta(minutes=5)
+    assert abs(found.created_at - datetime.now(UTC)) < timedelta(minutes=5)
     assert notes.get("nothing") is None
     notes.put("two", ["first", "second"])
     assert notes.get("two").text == "first\n\nsecond"

@@ -1,11 +1,9 @@
 """Holds the fields of searches and facts against openapi.json, so that the client drops none."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from pathlib import Path
-from typing import Any
+from typing import Any, get_type_hints
 
 import httpx
 import pytest
@@ -75,3 +73,9 @@ def test_a_result_has_every_field(call: str, schema: str) -> None:
 def test_a_call_takes_every_field(call: str, schema: str) -> None:
     wanted = {RENAMED.get(name) or name for name in SCHEMAS[schema]["properties"]} - {"owner"}  # the collection's
     assert wanted <= inspect.signature(getattr(snipdb.Collection, call)).parameters.keys()
+
+
+def test_the_annotations_of_all_calls_can_be_evaluated() -> None:
+    """Agent frameworks do so when they turn a call into a tool."""
+    for _, call in inspect.getmembers(snipdb.Collection, inspect.isfunction):
+        get_type_hints(call)

@@ -1,7 +1,5 @@
 """Ids per owner, quotas and the change feed, with real nodes."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import pickle

@@ -1,7 +1,5 @@
 """What ordinary programs do to a client: fork, pickle, share collections, and run behind proxies."""
 
-from __future__ import annotations
-
 import asyncio
 import copy
 import json
@@ -10,7 +8,7 @@ import multiprocessing
 import pickle
 import ssl
 from collections.abc import Iterator
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from threading import Thread
@@ -221,7 +219,7 @@ def test_a_shorter_file(notes: Any) -> None:
 
 def test_options_of_searches(notes: Any) -> None:
     for year in (2020, 2021, 2022):
-        notes.put(year, "We receive cranes.", created_at=datetime(year, 6, 1, tzinfo=timezone.utc))
+        notes.put(year, "We receive cranes.", created_at=datetime(year, 6, 1, tzinfo=UTC))
     notes.put("other", "Barges leave early.")
     assert notes.search("cranes", recency=timedelta(days=30))[0].id == "2022"
     assert notes.search("cranes", around=("2021-01-01T00:00:00Z", "2021-12-31T00:00:00Z"))[0].id == "2021"

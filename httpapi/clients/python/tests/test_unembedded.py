@@ -1,7 +1,5 @@
 """Results say how many texts a search by meaning has missed."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 

@@ -1,8 +1,6 @@
-from __future__ import annotations
-
 import dataclasses
 import enum
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from pathlib import PurePosixPath
 from typing import Any
@@ -39,7 +37,7 @@ class Color(enum.Enum):
     ("value", "stored"),
     [
         (NAIVE, LOCAL),
-        (NAIVE.replace(tzinfo=timezone.utc), "2025-03-04T05:06:00+00:00"),
+        (NAIVE.replace(tzinfo=UTC), "2025-03-04T05:06:00+00:00"),
         (time(5, 6), "05:06:00"),
         (pd.Timestamp(NAIVE), LOCAL),
         (np.datetime64("2025-03-04T05:06:00.000000001"), "2025-03-04T05:06:00.000000001" + ZONE),

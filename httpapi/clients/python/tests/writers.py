@@ -4,8 +4,6 @@ Meanwhile consumers keep copies of the notes from the change feed. One knows all
 know one node each, so that one of them must wait for its node to come back.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import os

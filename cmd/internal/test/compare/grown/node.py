@@ -131,11 +131,11 @@ class Node:
             failures.append(f"a node took {self.process.peak_memory / MB:.0f} MB, above its limit of {limit / MB:.0f}")
         return failures
 
-    def ready(self) -> "Node":
+    def ready(self) -> Node:
         wait_until("the node is ready", lambda: self.attempt("GET", "/readyz")[0] == 200, 0.1)
         return self
 
-    def settle(self, seconds: float = 2, quiet_cpu: float = QUIET_CPU) -> "Node":
+    def settle(self, seconds: float = 2, quiet_cpu: float = QUIET_CPU) -> Node:
         """Wait until the node has done no background work for the given number of seconds."""
 
         def is_quiet() -> bool:

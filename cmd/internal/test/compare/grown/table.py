@@ -3,6 +3,7 @@
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from typing import Self
 
 from node import COLLECTION, Node
 from process import MB, disk_bytes
@@ -30,7 +31,7 @@ class Row:
         self._node = node
         self._over = threading.Event()
 
-    def __enter__(self) -> "Row":
+    def __enter__(self) -> Self:
         for process in self._run.processes:
             process.row_memory = 0
         for node in self._run.nodes:

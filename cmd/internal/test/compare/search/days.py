@@ -5,7 +5,7 @@ import re
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import datetime, timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 
 from node import Node, serve
 from readers import DataSet
@@ -64,7 +64,7 @@ def users_of(data: DataSet) -> list[User]:
 
 def users_time(offset: int, hour: int) -> datetime:
     """Return that local hour within today in UTC, which is the day from which a search without `now` counts."""
-    in_utc = datetime.now(timezone.utc).replace(hour=(hour - offset) % 24, minute=0, second=0, microsecond=0)
+    in_utc = datetime.now(UTC).replace(hour=(hour - offset) % 24, minute=0, second=0, microsecond=0)
     return in_utc.astimezone(timezone(timedelta(hours=offset)))
 
 

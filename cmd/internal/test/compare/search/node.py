@@ -23,7 +23,7 @@ IMPORT_BATCH = 2000  # documents
 
 class Node(Server):
     @contextmanager
-    def another_connection(self) -> Iterator["Node"]:
+    def another_connection(self) -> Iterator[Node]:
         host, port = self._connection.host, self._connection.port
         with closing(http.client.HTTPConnection(host, port, timeout=CALL_TIMEOUT)) as connection:
             yield Node(self._pid, connection)

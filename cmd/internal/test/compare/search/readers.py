@@ -6,7 +6,7 @@ import re
 import sys
 from collections import defaultdict
 from dataclasses import dataclass, field
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 from pathlib import Path
 from xml.etree import ElementTree as ET
 
@@ -142,7 +142,7 @@ def locomo(folder: Path) -> DataSet:
         for session in filter(re.compile(r"session_\d+").fullmatch, conversation):
             turns = conversation[session]
             written = conversation[session + "_date_time"]
-            date = datetime.strptime(written, "%I:%M %p on %d %B, %Y").replace(tzinfo=timezone.utc)
+            date = datetime.strptime(written, "%I:%M %p on %d %B, %Y").replace(tzinfo=UTC)
             id, _ = data.add(*map(turn_text, turns), owner=owner, created_at=date.isoformat())
             hits |= {turn["dia_id"]: (id, index) for index, turn in enumerate(turns)}
         for question in sample["qa"]:
@@ -174,7 +174,7 @@ def longmemeval(folder: Path, sample: str = LONGMEMEVAL_SAMPLE) -> DataSet:
         sessions = zip(entry["haystack_session_ids"], entry["haystack_dates"], entry["haystack_sessions"], strict=True)
         for session, written, turns in sessions:
             if session not in ids:
-                date = datetime.strptime(written, "%Y/%m/%d (%a) %H:%M").replace(tzinfo=timezone.utc)
+                date = datetime.strptime(written, "%Y/%m/%d (%a) %H:%M").replace(tzinfo=UTC)
                 texts = [f"{turn['role'].capitalize()}: {turn['content']}" for turn in turns]
                 ids[session], _ = data.add(*texts, owner=owner, created_at=date.isoformat())
             evidence |= {(ids[session], index) for index, turn in enumerate(turns) if turn.get("has_answer")}

@@ -1,7 +1,5 @@
 """Stores bytes as base64 texts. A text has at most 1 MiB, so a long value is split into several."""
 
-from __future__ import annotations
-
 import base64
 
 PART_BYTES = 600_000  # divisible by 3, so that the parts join without padding between them

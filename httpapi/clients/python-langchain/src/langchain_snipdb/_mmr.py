@@ -1,25 +1,22 @@
 """Maximal marginal relevance, as LangChain's own stores compute it. LangChain's function takes only cosines."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from operator import mul
 
 import snipdb
+lazy import numpy as np  # it takes long to load, and only `choose` needs it
 
 
 def cosine(a: Sequence[float] | None, b: Sequence[float] | None) -> float:
     """Return 0 if a vector is missing."""
     if a is None or b is None:
         return 0
-    return float(sum(map(mul, a, b)) / (math.hypot(*a) * math.hypot(*b) or 1))
+    return float(sum(map(mul, a, b, strict=False)) / (math.hypot(*a) * math.hypot(*b) or 1))
 
 
 def choose(hits: Sequence[snipdb.Hit], similarities: Sequence[float], k: int, lambda_mult: float) -> list[snipdb.Hit]:
     """Return k hits that are similar to the query, and not to each other. The first is the most similar one."""
-    import numpy as np  # noqa: PLC0415  # it takes long to load, and only this search needs it
-
     length = max((len(hit.vector or ()) for hit in hits), default=0)
     vectors = np.array([hit.vector or [0.0] * length for hit in hits], ndmin=2)  # a hit by words may have no vector
     vectors /= np.maximum(np.linalg.norm(vectors, axis=1, keepdims=True), np.finfo(float).tiny)

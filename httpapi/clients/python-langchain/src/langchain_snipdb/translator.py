@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import re
 from datetime import datetime
 from typing import Any
@@ -41,5 +39,5 @@ def _value(value: Any) -> Any:
     if isinstance(value, dict) and value.get("type") == "date":
         return value["date"]
     if isinstance(value, dict) and value.get("type") == "datetime":
-        return datetime.fromisoformat(value["datetime"].replace("Z", "+00:00"))  # Python 3.10 knows no Z
+        return datetime.fromisoformat(value["datetime"])
     return value

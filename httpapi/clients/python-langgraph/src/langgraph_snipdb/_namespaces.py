@@ -5,8 +5,6 @@ for more than 1,000 values, so a larger range of paths is bisected. Ranges are v
 caller consumes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

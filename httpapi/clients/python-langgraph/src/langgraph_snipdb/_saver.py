@@ -10,8 +10,6 @@ descendants share them for as long as the value doesn't change. They are deleted
 LangGraph saves in the background, so writes can arrive before their checkpoint. They then create its document.
 """
 
-from __future__ import annotations
-
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence

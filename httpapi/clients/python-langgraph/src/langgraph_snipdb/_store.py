@@ -1,7 +1,5 @@
 """The store. An item is a document: its value is in the metadata, which filters compare, and its texts are searched."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,14 +1,12 @@
 """A vector store for LlamaIndex in snipdb."""
 
-from __future__ import annotations
-
 import re
 import warnings
 from asyncio import to_thread
 from collections.abc import Iterable, Sequence
 from importlib.util import find_spec
 from types import EllipsisType
-from typing import Any, TypeAlias
+from typing import Any
 
 if find_spec("snipdb") is None:  # it is no declared dependency, because pip would take whatever has that name on PyPI
     raise ModuleNotFoundError(
@@ -63,8 +61,8 @@ CONDITIONS = (
 )  # fmt: skip
 
 # A deletion's arguments default to ..., so that it can tell an omitted argument from None.
-_NodeIds: TypeAlias = list[str] | EllipsisType | None
-_Filters: TypeAlias = MetadataFilters | EllipsisType | None
+type _NodeIds = list[str] | EllipsisType | None
+type _Filters = MetadataFilters | EllipsisType | None
 
 
 class SnipdbVectorStore(BasePydanticVectorStore):

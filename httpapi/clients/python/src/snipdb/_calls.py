@@ -4,8 +4,6 @@ A call is a generator. It yields a step, such as a Send, receives the step's out
 the call's result. Client and AsyncClient differ only in how they carry out the steps.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import time
@@ -13,13 +11,11 @@ import uuid
 from collections.abc import Callable, Generator, Mapping
 from copy import copy
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 from urllib.parse import quote, urlencode
 
 from ._nodes import Node, Nodes
 from ._values import json_value
-
-T = TypeVar("T")
 
 MAX_QUERY_BYTES = 7000  # proxies refuse a request line of more than 8 KiB
 # The last path segment of each body form, by the method and the last path segment of its query form.
@@ -74,7 +70,7 @@ class Callback:
     argument: object
 
 
-Steps: TypeAlias = Generator[Send | Sleep | Callback, Any, T]
+type Steps[T] = Generator[Send | Sleep | Callback, Any, T]
 
 
 @dataclass(slots=True)

@@ -1,15 +1,14 @@
 """The blocking and the asynchronous client. Both carry out the steps that the calls in _collection.py yield."""
 
-from __future__ import annotations
-
 import functools
 import inspect
 import re
+from annotationlib import Format
 from asyncio import sleep as async_sleep
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Iterator, Mapping
 from pathlib import Path
 from time import sleep
-from typing import Any, Concatenate, Generic, Literal, ParamSpec, TypeVar, overload
+from typing import Any, Concatenate, Literal, Self, overload
 
 from ._calls import Callback, Reply, Send, Steps
 from ._cluster import Cluster, Consistency
@@ -21,29 +20,22 @@ from ._settings import Settings, list_collections
 
 DEFAULT_TIMEOUT = 30  # seconds
 
-P = ParamSpec("P")
-T = TypeVar("T")
 
-H = TypeVar("H")
-C = TypeVar("C")
-S = TypeVar("S", bound="_Collection[Any]")
-F = TypeVar("F", bound=Callable[..., Any])
-
-
-def _like(calls: Callable[..., Any]) -> Callable[[F], F]:
+def _like[F: Callable[..., Any]](calls: Callable[..., Any]) -> Callable[[F], F]:
     """Do what functools.wraps does, but show the result that users get."""
-    result = re.sub(r"Steps\[Iterable\[(\w+)\]\]", r"\1", calls.__annotations__["return"])
+    shown = inspect.signature(calls, annotation_format=Format.STRING)
+    result = re.sub(r"Steps\[Iterable\[(\w+)\]\]", r"\1", shown.return_annotation)
 
     def decorate(method: F) -> F:
         functools.update_wrapper(method, calls)
-        signature = inspect.signature(calls).replace(return_annotation=re.sub(r"^Steps\[(.*)\]$", r"\1", result))
+        signature = shown.replace(return_annotation=re.sub(r"^Steps\[(.*)\]$", r"\1", result))
         method.__signature__ = signature  # type: ignore[attr-defined]
         return method
 
     return decorate
 
 
-def _blocking(steps: Callable[Concatenate[Calls, P], Steps[T]]) -> Callable[Concatenate[Collection, P], T]:
+def _blocking[**P, T](steps: Callable[Concatenate[Calls, P], Steps[T]]) -> Callable[Concatenate[Collection, P], T]:
     @_like(steps)
     def call(self: Collection, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return self._client._run(steps(self._calls, *args, **kwargs))
@@ -51,7 +43,7 @@ def _blocking(steps: Callable[Concatenate[Calls, P], Steps[T]]) -> Callable[Conc
     return call
 
 
-def _awaitable(
+def _awaitable[**P, T](
     steps: Callable[Concatenate[Calls, P], Steps[T]],
 ) -> Callable[Concatenate[AsyncCollection, P], Coroutine[Any, Any, T]]:
     @_like(steps)
@@ -61,7 +53,7 @@ def _awaitable(
     return call
 
 
-def _iterator(
+def _iterator[**P, T](
     pages: Callable[Concatenate[Calls, P], Iterator[Steps[Iterable[T]]]],
 ) -> Callable[Concatenate[Collection, P], Iterator[T]]:
     @_like(pages)
@@ -72,7 +64,7 @@ def _iterator(
     return call
 
 
-def _async_iterator(
+def _async_iterator[**P, T](
     pages: Callable[Concatenate[Calls, P], Iterator[Steps[Iterable[T]]]],
 ) -> Callable[Concatenate[AsyncCollection, P], AsyncIterator[T]]:
     @_like(pages)
@@ -84,7 +76,7 @@ def _async_iterator(
     return call
 
 
-class _Collection(Generic[C]):
+class _Collection[C]:
     """The base class of Collection and AsyncCollection."""
 
     def __init__(self, client: C, calls: Calls) -> None:
@@ -93,7 +85,7 @@ class _Collection(Generic[C]):
         self.name = calls.name
         self.owner = as_owner(calls.owner)
 
-    def for_owner(self: S, owner: OwnerPair, *, force_owner: Literal[True] | None = None) -> S:  # noqa: PYI019  # Python 3.10 has no Self
+    def for_owner(self, owner: OwnerPair, *, force_owner: Literal[True] | None = None) -> Self:
         """Return the same collection, with the same settings, for an owner. This sends no request.
 
         `force_owner` is as in Client.collection. A collection that forces its owner can't be opened for anybody else.
@@ -253,7 +245,7 @@ class LocalAddress(str):
     token: str | None
 
 
-class _Client(Generic[H, C]):
+class _Client[H, C]:
     """The base class of Client and AsyncClient."""
 
     _http_type: Callable[..., H]
@@ -363,13 +355,13 @@ class Client(_Client[Connections, Collection]):
         """Close the connections. Any thread may do so, and calls that other threads are making may fail."""
         self._http.close()
 
-    def __enter__(self) -> Client:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _run(self, steps: Steps[T]) -> T:
+    def _run[T](self, steps: Steps[T]) -> T:
         result: Any = None
         resume: Callable[[Any], Any] = steps.send
         while True:
@@ -382,7 +374,7 @@ class Client(_Client[Connections, Collection]):
                     result = step.function(step.argument)
                 else:
                     sleep(step.seconds)
-            except StopIteration as end:  # noqa: PERF203
+            except StopIteration as end:
                 return end.value  # type: ignore[no-any-return]
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:
@@ -408,13 +400,13 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
     async def close(self) -> None:
         await self._http.aclose()
 
-    async def __aenter__(self) -> AsyncClient:
+    async def __aenter__(self) -> Self:
         return self
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _run(self, steps: Steps[T]) -> T:
+    async def _run[T](self, steps: Steps[T]) -> T:
         result: Any = None
         resume: Callable[[Any], Any] = steps.send
         while True:
@@ -429,7 +421,7 @@ class AsyncClient(_Client[AsyncConnections, AsyncCollection]):
                         result = await result
                 else:
                     await async_sleep(step.seconds)
-            except StopIteration as end:  # noqa: PERF203
+            except StopIteration as end:
                 return end.value  # type: ignore[no-any-return]
             except BaseException as error:
                 if inspect.getgeneratorstate(steps) == inspect.GEN_CLOSED:

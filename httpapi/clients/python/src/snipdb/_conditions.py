@@ -8,26 +8,23 @@ The parameter `own` is the owner of the collection, which applies unless the cal
 ForcedOwner, naming others is an error.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import date, datetime, timedelta
 from types import EllipsisType
-from typing import Any, TypeAlias, TypeVar
+from typing import Any
 
 from ._calls import quoted, to_json
 from ._data import ForcedOwner, Id, Owner, as_ids, as_owner, owner_json
 from ._settings import given
 from ._values import identifier, json_value
 
-Where: TypeAlias = Mapping[str, Any]
-OwnerPair: TypeAlias = Sequence[Id]
-Omitted: TypeAlias = EllipsisType  # the default of a parameter that refuses None
+type Where = Mapping[str, Any]
+type OwnerPair = Sequence[Id]
+type Omitted = EllipsisType  # the default of a parameter that refuses None
 
-T = TypeVar("T")
 
 # Limits for one request that selects documents by id. The ids go into the URL, and proxies refuse a request line of
 # more than 8 KiB.
@@ -37,7 +34,7 @@ MAX_IDS_BYTES = 6000
 TIME_WITH_OFFSET = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)")  # RFC 3339
 
 
-def stated(name: str, value: T | Omitted) -> T | None:
+def stated[T](name: str, value: T | Omitted) -> T | None:
     """Return an argument, or None if the caller has omitted it. Raise TypeError if the caller has passed None."""
     if value is None:
         raise TypeError(f"{name} can't be None. Give it a value, or leave it out if the call needs no such condition")

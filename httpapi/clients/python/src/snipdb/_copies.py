@@ -1,7 +1,5 @@
 """Preserves the timestamps of a document that is copied."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from ._data import parse_time

@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import base64
 import sys
 from array import array
@@ -7,19 +5,16 @@ from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import KW_ONLY, InitVar, dataclass, field, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, TypeAlias, TypedDict
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypedDict
 from uuid import UUID
 
 from ._results import Result, as_json, attributes_as_json
 from ._values import identifier
 
-if TYPE_CHECKING:
-    from typing_extensions import Self
-
-Metadata: TypeAlias = dict[str, Any]
-Vector: TypeAlias = Sequence[float]
-Id: TypeAlias = str | int | UUID
-Ids: TypeAlias = Literal["global", "per_owner"]
+type Metadata = dict[str, Any]
+type Vector = Sequence[float]
+type Id = str | int | UUID
+type Ids = Literal["global", "per_owner"]
 
 
 class Owner(NamedTuple):
@@ -145,11 +140,11 @@ class Explanation(Result):
 # dataclasses.asdict(hit) to json.dumps, which refuses a datetime. Later additions aren't fields either, because
 # programs rely on the number of fields.
 if TYPE_CHECKING:
-    _HitTime: TypeAlias = datetime | None
-    _HitNumber: TypeAlias = int | None
-    _HitNeighbors: TypeAlias = Sequence[Neighbor]
-    _HitScore: TypeAlias = float | None
-    _HitExplanation: TypeAlias = Explanation | None
+    type _HitTime = datetime | None
+    type _HitNumber = int | None
+    type _HitNeighbors = Sequence[Neighbor]
+    type _HitScore = float | None
+    type _HitExplanation = Explanation | None
 else:
     _HitTime = InitVar[datetime | None]
     _HitNumber = InitVar[int | None]
@@ -516,7 +511,7 @@ def named_owner(doc: Document) -> Owner | None:
 
 
 def parse_time(text: str | None) -> datetime | None:
-    return datetime.fromisoformat(text.replace("Z", "+00:00")) if text else None  # Python 3.10 knows no Z
+    return datetime.fromisoformat(text) if text else None
 
 
 def document(raw: Mapping[str, Any]) -> Document:

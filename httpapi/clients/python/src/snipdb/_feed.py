@@ -1,7 +1,5 @@
 """Reads the change feed of a collection, one page at a time."""
 
-from __future__ import annotations
-
 import json
 import random
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """The local side of put_file and put_folder."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from hashlib import sha256

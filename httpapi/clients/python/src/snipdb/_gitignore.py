@@ -1,7 +1,5 @@
 """The rules of .gitignore files, as `snipctl import` applies them. See gitignore(5)."""
 
-from __future__ import annotations
-
 import codecs
 import re
 from contextlib import suppress

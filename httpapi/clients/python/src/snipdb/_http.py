@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from asyncio import AbstractEventLoop, get_running_loop
@@ -8,7 +6,7 @@ from contextlib import aclosing, closing
 from functools import lru_cache, partial
 from pathlib import Path
 from time import monotonic
-from typing import Any, Generic, TypeVar
+from typing import Any, Self
 from urllib.parse import urlsplit
 
 import httpx
@@ -17,8 +15,6 @@ from ._calls import Reply, Send
 from ._interrupt import AbandonedError, BlockingClient, watching_task, watching_thread
 from ._probes import Watch
 from ._process import PerProcess, new_lock
-
-C = TypeVar("C", httpx.Client, httpx.AsyncClient)
 
 CONNECT_TIMEOUT = 2.0
 MAX_IDLE = 100  # connections
@@ -72,7 +68,7 @@ def request(send: Send) -> httpx.Request:
     return httpx.Request(send.method, _url(send.url), headers=send.headers, content=send.body, extensions=extensions)
 
 
-class Pool(Generic[C]):
+class Pool[C: (httpx.Client, httpx.AsyncClient)]:
     """Lends an httpx client, and with it one connection, to each attempt.
 
     A shared client would do the same, but for each request it takes time by the square of its connections. Nor can it
@@ -212,7 +208,7 @@ class ResponseReader:
         if monotonic() > self._end:
             raise httpx.ReadTimeout("the response took too long")
 
-    def __enter__(self) -> ResponseReader:
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, _type: object, error: BaseException | None, _trace: object) -> bool:

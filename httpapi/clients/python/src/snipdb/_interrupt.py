@@ -1,7 +1,5 @@
 """Interrupts a waiting request when its Watch decides to switch nodes, without an extra thread or task per request."""
 
-from __future__ import annotations
-
 import ssl
 import weakref
 from asyncio import TimerHandle, get_running_loop
@@ -9,7 +7,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from functools import partial
-from typing import Any, TypeVar
+from typing import Any
 
 import anyio  # anyio and httpcore are installed as dependencies of httpx
 import httpcore
@@ -17,8 +15,6 @@ import httpx
 
 from ._probes import Watch
 from ._sockets import GuardedSocket
-
-T = TypeVar("T")
 
 _watch: ContextVar[Watch | None] = ContextVar("snipdb_watch", default=None)
 
@@ -122,7 +118,7 @@ def _write(sock: GuardedSocket, buffer: bytes, timeout: float | None = None) -> 
         raise httpcore.WriteError(error) from error
 
 
-def _in_slices(operation: Callable[[float | None], T], timeout: float | None) -> T:
+def _in_slices[T](operation: Callable[[float | None], T], timeout: float | None) -> T:
     watch = _watch.get()
     while watch and timeout and timeout > watch.interval:
         with suppress(TimeoutError):

@@ -11,8 +11,6 @@ The node serves only its own user and root. Where the kernel can't tell it who h
 token that it writes to local.token.
 """
 
-from __future__ import annotations
-
 import json
 import logging
 import os

@@ -1,7 +1,5 @@
 """Chooses nodes by their measured latency. The rule is in the manual's NETWORK.md."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Container

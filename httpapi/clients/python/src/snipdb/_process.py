@@ -1,14 +1,10 @@
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable
-from typing import Any, Generic, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
-class PerProcess(Generic[T]):
+class PerProcess[T]:
     """A value of which each process has its own: a lock, or a pool of connections.
 
     A forked child inherits the parent's sockets, on which it would read the responses to others' requests, and locks
@@ -32,5 +28,5 @@ class PerProcess(Generic[T]):
 
 
 def new_lock() -> threading.Lock:
-    """Return a lock. Unlike threading.Lock, this function can be pickled by every version of Python."""
+    """Return a lock. Pickles of clients name this function."""
     return threading.Lock()

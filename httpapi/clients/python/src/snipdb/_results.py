@@ -4,8 +4,6 @@ The dataclass fields of a released class never change, so later additions such a
 are missing from dataclasses.asdict and from the repr that a dataclass generates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import fields
 from typing import Any

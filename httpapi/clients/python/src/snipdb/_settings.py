@@ -1,7 +1,5 @@
 """The calls that are about a collection as a whole: opening, creating, changing and deleting it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -116,7 +114,7 @@ class Settings:
             try:
                 with before_write():
                     info = yield from self._open(defaults)
-            except Error as error:  # noqa: PERF203
+            except Error as error:
                 attempts += 1
                 if error.code not in ("already_exists", "revision_mismatch") or attempts == MAX_OPEN_ATTEMPTS:
                     raise

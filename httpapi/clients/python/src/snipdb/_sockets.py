@@ -7,15 +7,9 @@ httpx takes no such care. Closing a client closes the connections of running cal
 a pooled connection as expired or surplus, just after another thread has begun to use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from socket import socket
 from threading import Lock
-from typing import ParamSpec, TypeVar
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class GuardedSocket:
@@ -34,7 +28,7 @@ class GuardedSocket:
         self.run(self._sock.settimeout, timeout)
         return self.run(self._sock.send, data)
 
-    def run(self, operation: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run[**P, T](self, operation: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Run an operation that uses the socket. On a closed socket it fails, because that has no descriptor."""
         try:
             with self._in_use:

@@ -3,8 +3,6 @@
 NumPy, pandas and pydantic are recognized by their methods, so that the client needn't import them.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import math

@@ -1,13 +1,11 @@
 """Implements wait="embedded": polls the written documents for as long as new vectors keep arriving."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterable
 from dataclasses import dataclass
 from time import monotonic
-from typing import Any, TypeAlias
+from typing import Any
 
 from ._calls import Reply, Request, Sleep, Steps
 from ._cluster import warn
@@ -16,7 +14,7 @@ from ._data import Owner
 from ._errors import Error
 from ._scope import Scope, consistency_query
 
-OwnerIds: TypeAlias = tuple[Owner | None, list[str]]
+type OwnerIds = tuple[Owner | None, list[str]]
 
 FIRST_PAUSE = 0.05  # seconds between polls
 MAX_PAUSE = 1.0

@@ -1,7 +1,5 @@
 """Fixtures for pytest, which loads this module once the package is installed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -7,7 +7,6 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from statistics import median
-from typing import TypeVar
 
 from beside_weaviate.snippets import Document, Snippets
 from beside_weaviate.system import System
@@ -19,9 +18,6 @@ from server import disk_mib
 ROUNDS = 3
 IDLE_SECONDS = 7
 SAMPLE = 10  # Every tenth search has its recall computed, and every tenth written document is searched for.
-
-Item = TypeVar("Item")
-Result = TypeVar("Result")
 
 
 def find(system: System, document: Document) -> None:
@@ -51,7 +47,7 @@ class Trial:
     def pause(self, seconds: float) -> None:
         time.sleep(seconds * self._scale)
 
-    def _turns(self, items: Sequence[Item]) -> Iterator[tuple[System, Sequence[Item]]]:
+    def _turns[Item](self, items: Sequence[Item]) -> Iterator[tuple[System, Sequence[Item]]]:
         """Give each system a third of the items in each round. Every other round has the opposite order."""
         for number in range(ROUNDS):
             some = items[len(items) * number // ROUNDS : len(items) * (number + 1) // ROUNDS]
@@ -90,7 +86,7 @@ class Trial:
     def disk(self) -> None:
         self._add_row("MiB of disk", lambda system: disk_mib(system.folder))
 
-    def _measure(
+    def _measure[Item, Result](
         self, clients: int, items: Sequence[Item], work: Callable[[System, Item], Result]
     ) -> tuple[dict[System, float], dict[System, list[Result]]]:
         """Return each system's µs of CPU time for an item in the median round, and its results."""
@@ -129,7 +125,7 @@ class Trial:
         self._add_row("bulk load, µs a snippet", lambda each: each.used(first[each], last[each]) / snippets * 1e6)
         self._check_stored([])  # Searches would warm the caches for the rows with an owner's first searches.
 
-    def warm_up(self, items: Sequence[Item], work: Callable[[System, Item], object]) -> None:
+    def warm_up[Item](self, items: Sequence[Item], work: Callable[[System, Item], object]) -> None:
         for system in self._systems:
             for item in items:
                 work(system, item)
