@@ -1,5 +1,6 @@
 package rocks
 
+// #cgo CXXFLAGS: -std=c++23
 // #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb6crc32c6ExtendEjPKcm -Wl,--as-needed
 // #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb12BlockFetcher17ReadBlockContentsEv
 // #cgo LDFLAGS: -Wl,--wrap=_ZN7rocksdb24NewErrorInternalIteratorINS_5SliceEEEPNS_20InternalIteratorBaseIT_EERKNS_6StatusEPNS_5ArenaE

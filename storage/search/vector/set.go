@@ -1,6 +1,6 @@
 package vector
 
-// #cgo CFLAGS: -O3 -std=c11 -D_DEFAULT_SOURCE
+// #cgo CFLAGS: -O3 -std=c2x -D_DEFAULT_SOURCE
 // #cgo LDFLAGS: -lm
 // #cgo noescape snip_quantize
 // #cgo nocallback snip_quantize
