@@ -13,7 +13,7 @@ STATIC       = -linkmode external -extldflags "-static$(if $(LIBC), -B$(abspath 
 GOFLAGS_ALL := -trimpath -tags=$(TAGS) -buildvcs=false
 FUZZ_TIME   ?= 10s
 
-# If the installed Go is later than the tested series, the go command downloads the newest tested version. A toolchain
+# If the installed Go is later than the tested series, the go command downloads the toolchain in go.mod. A toolchain
 # that the user has chosen stays.
 TOOLCHAIN          := $(dir $(lastword $(MAKEFILE_LIST)))deploy/toolchain.sh
 SELECTED_TOOLCHAIN := $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' $(TOOLCHAIN) select)
@@ -56,7 +56,7 @@ RANDOM_SEED = $(or $(SEED),$$RANDOM)
 
 # Pinned, because a new linter is a change like any other.
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.8.2
-GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.9.0
+GOVULNCHECK := golang.org/x/vuln/cmd/govulncheck@v1.11.0
 PROTOC_GEN  := google.golang.org/protobuf/cmd/protoc-gen-go@v1.36.12
 
 .DEFAULT_GOAL := help
@@ -145,7 +145,7 @@ release: ## test and tag a release: VERSION=v0.1.0
 
 # The gate: lint, test and test-full. Each is a list of steps, which .ci/steps runs and sums up. Each step is also a
 # target of its own. cluster/TESTING.md says how a test chooses its step.
-LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-other-go lint-python lint-typescript lint-shell
+LINT_STEPS := lint-format lint-vet lint-static lint-vuln lint-python lint-typescript lint-shell
 TEST_STEPS := test-unit test-timed test-cluster test-smoke
 FULL_STEPS := test-long test-e2e test-clients test-models test-chaos test-crash test-mutants test-race
 
@@ -273,14 +273,6 @@ lint-vuln:
 	if [[ $$version != *'DB updated'* ]]; then \
 		echo "govulncheck: its database at https://vuln.go.dev can't be reached" $(SKIPPED); exit 0; fi; \
 	go run $(GOVULNCHECK) -tags '$(TAGS)' ./...
-
-# The other steps use the installed Go. This one compiles with the other tested series, and runs the tests that pin what
-# depends on Unicode's tables.
-lint-other-go:
-	@set -e; other=$$($(TOOLCHAIN) other); export GOTOOLCHAIN=$$other; \
-	if ! go version; then echo "$$other: the go command can't download it" $(SKIPPED); exit 0; fi; \
-	go build ./...; \
-	go test -count 1 -vet=off -run 'TestUnicodeIs|TestCharacterTables' ./storage/snippet ./storage/search/text ./fsm
 
 # mypy's cache is kept in the virtual environment, which has the libraries that take it longest to read.
 lint-python:

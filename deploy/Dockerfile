@@ -8,7 +8,7 @@
 # compose.yaml starts three nodes with the second image. The top folder's .dockerignore says what the build sees.
 
 # Debian 12 has RocksDB 7.8.
-ARG GO_IMAGE=docker.io/library/golang:1.26-bookworm
+ARG GO_IMAGE=docker.io/library/golang:1.27-bookworm
 ARG DEBIAN_IMAGE=docker.io/library/debian:13-slim
 # What the image has besides snipdb: nothing, or the stage poppler.
 ARG BASE=scratch

@@ -22,7 +22,7 @@ jobs:
     # Debian 12 has RocksDB 7.8, and Ubuntu doesn't. The container is privileged because tests mount file systems and
     # create network namespaces. Its init process reaps the orphans of the processes that tests kill.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -37,7 +37,7 @@ jobs:
 
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20
+          node-version: 26
           package-manager-cache: false
 
       # .ci/install-servers needs it.

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/google"
 )
@@ -106,7 +106,7 @@ func (b *googleBucket) call(
 ) (*http.Response, error) {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval = b.pause
-	return backoff.Retry(ctx, func() (*http.Response, error) {
+	response, err := backoff.Retry(ctx, func() (*http.Response, error) {
 		r, err := http.NewRequestWithContext(ctx, method, url, bytes.NewReader(body))
 		if err != nil {
 			return nil, backoff.Permanent(err)
@@ -132,6 +132,7 @@ func (b *googleBucket) call(
 		}
 		return nil, backoff.Permanent(err)
 	}, backoff.WithMaxTries(googleTries), backoff.WithBackOff(pauses))
+	return response, backoff.LastError(err)
 }
 
 // refusal turns an error response into an error, and closes its body.

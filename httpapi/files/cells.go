@@ -1,13 +1,13 @@
 package files
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"golang.org/x/text/width"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/tabular"

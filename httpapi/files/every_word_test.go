@@ -1,6 +1,7 @@
 package files
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -8,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json"
 
 	. "github.com/snipdb/snipdb/httpapi/files/internal/officetest"
 	"github.com/snipdb/snipdb/httpapi/wire"

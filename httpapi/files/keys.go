@@ -1,11 +1,10 @@
 package files
 
 import (
+	"encoding/json/v2"
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/emersion/go-message"
-	"github.com/go-json-experiment/json"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/html"
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"

@@ -2,11 +2,10 @@ package files
 
 import (
 	"cmp"
+	"encoding/json/v2"
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/files/internal/markup"

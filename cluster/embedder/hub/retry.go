@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/cenkalti/backoff/v7"
 )
 
 const (
@@ -39,8 +39,8 @@ func (s *Source) retry(ctx context.Context, attempt func(reached *int64) (File, 
 		if err == nil {
 			return file, nil
 		}
-		if permanent, ok := errors.AsType[*backoff.PermanentError](err); ok {
-			return File{}, permanent.Unwrap()
+		if errors.Is(err, backoff.ErrPermanent) {
+			return File{}, err
 		}
 		if ctx.Err() != nil {
 			return file, err

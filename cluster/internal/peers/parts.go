@@ -3,10 +3,9 @@ package peers
 import (
 	"encoding/binary"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
-
-	jsonv2 "github.com/go-json-experiment/json"
 )
 
 // Pack encodes a request or response that has several binary parts, each described by a head. The layout is: the

@@ -2,10 +2,9 @@ package qdrant
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"math"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )

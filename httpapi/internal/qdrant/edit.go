@@ -3,11 +3,10 @@ package qdrant
 import (
 	"bytes"
 	"context"
+	"encoding/json/jsontext"
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/write"

@@ -1,7 +1,7 @@
 package qdrant
 
 import (
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // fields are the paths that a filter names, as a trie. One pass over a payload finds the values at all of them, so a

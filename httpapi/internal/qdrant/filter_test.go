@@ -1,13 +1,12 @@
 package qdrant
 
 import (
+	"encoding/json/jsontext"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/storage/snippet"

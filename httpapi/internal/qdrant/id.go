@@ -2,11 +2,11 @@ package qdrant
 
 import (
 	"cmp"
+	"encoding/json/jsontext"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
 	"github.com/google/uuid"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"

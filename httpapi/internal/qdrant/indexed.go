@@ -2,8 +2,7 @@ package qdrant
 
 import (
 	"context"
-
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )

@@ -2,11 +2,10 @@ package qdrant
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"regexp"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"

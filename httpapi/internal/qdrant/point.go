@@ -2,10 +2,9 @@ package qdrant
 
 import (
 	"context"
+	"encoding/json/jsontext"
 	"iter"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"

@@ -3,11 +3,10 @@ package qdrant
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
 	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"

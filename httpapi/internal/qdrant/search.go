@@ -3,13 +3,12 @@ package qdrant
 import (
 	"cmp"
 	"context"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"math"
 	"slices"
 	"strconv"
-
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"

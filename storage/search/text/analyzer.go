@@ -32,13 +32,9 @@ import (
 	"github.com/snipdb/snipdb/storage/search/internal/lexicon"
 )
 
-// Version is the version of all analyzers. An index of another version is rebuilt. It depends on the version of Go,
-// because the Unicode tables of Go and of golang.org/x/text decide what a letter is.
-const Version = rulesVersion + unicodeOffset
-
-// rulesVersion must grow with every change to the rules here and to the stemmers. New Unicode tables need another
-// unicodeOffset instead (see TestCharacterTablesBelongToTheVersion).
-const rulesVersion = 6
+// Version is the version of all analyzers. An index of another version is rebuilt. It must grow with every change to
+// the rules here, to the stemmers, or to the Unicode tables of Go and golang.org/x/text, which decide what a letter is.
+const Version = 1706
 
 // The analyzers that aren't for one language.
 const (

@@ -57,7 +57,7 @@ func TestTextsAreTokenized(t *testing.T) {
 
 // This fails if a release of Go has another version of Unicode, or if our own rules for characters
 // change. Then nodes with the old and the new release would split texts differently. Increase
-// rulesVersion or unicodeOffset, and add the new checksum to tablesOfVersion.
+// Version, and add the new checksum to tablesOfVersion.
 func TestCharacterTablesBelongToTheVersion(t *testing.T) {
 	table := crc64.MakeTable(crc64.ECMA)
 	var sum uint64

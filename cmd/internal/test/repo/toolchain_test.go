@@ -8,12 +8,11 @@ import (
 	"testing"
 )
 
-// testedGo returns the versions of Go in go.mod and in deploy/toolchain.sh.
+// testedGo returns the oldest version of Go that go.mod allows, and its toolchain.
 func testedGo(t *testing.T) (oldest, newest string) {
 	t.Helper()
-	oldest = "go" + regexp.MustCompile(`(?m)^go (\S+)`).FindStringSubmatch(read(t, "go.mod"))[1]
-	newest = regexp.MustCompile(`(?m)^readonly newest=(\S+)`).FindStringSubmatch(read(t, "deploy/toolchain.sh"))[1]
-	return oldest, newest
+	versions := regexp.MustCompile(`(?m)^go (\S+)\s+toolchain (\S+)`).FindStringSubmatch(read(t, "go.mod"))
+	return "go" + versions[1], versions[2]
 }
 
 // withFakeGo returns a PATH whose go command has a version, and a setting of GOTOOLCHAIN in its own files. The latest
@@ -39,8 +38,8 @@ func TestMakeSwitchesOnlyAnUntestedGoThatTheUserHasNotChosen(t *testing.T) {
 		want                                   string
 		warns                                  bool
 	}{
-		"the oldest series":       {installed: oldest + "9", setting: "auto", want: oldest + "9"},
-		"the newest series":       {installed: newest + "9", setting: "auto", want: newest + "9"},
+		"the oldest version":      {installed: oldest, setting: "auto", want: oldest},
+		"a later patch":           {installed: newest + "9", setting: "auto", want: newest + "9"},
 		"a later series":          {installed: "go1.100.1", setting: "auto", want: newest},
 		"a release candidate":     {installed: "go1.100rc1", setting: "auto", want: newest},
 		"with an experiment":      {installed: "go1.100.1 X:nodwarf5", setting: "auto", want: newest},
@@ -57,16 +56,6 @@ func TestMakeSwitchesOnlyAnUntestedGoThatTheUserHasNotChosen(t *testing.T) {
 		out, err := cmd.Output()
 		if err != nil || string(out) != row.want+"\n" || strings.Contains(warning.String(), newest) != row.warns {
 			t.Errorf("%s: make uses %q, want %s: %v %s", name, out, row.want, err, &warning)
-		}
-	}
-}
-
-func TestTheGateAlsoCompilesWithTheOtherTestedSeries(t *testing.T) {
-	oldest, newest := testedGo(t)
-	for installed, want := range map[string]string{oldest + "9": newest, newest + "9": oldest} {
-		out, err := script("toolchain.sh other", withFakeGo(t, installed, "auto"), "GOTOOLCHAIN=")
-		if err != nil || out != want+"\n" {
-			t.Errorf("beside %s, the gate uses %q, want %s: %v", installed, out, want, err)
 		}
 	}
 }

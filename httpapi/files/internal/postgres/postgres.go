@@ -4,11 +4,10 @@ package postgres
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"math"
 	"strconv"
 	"strings"
-
-	"github.com/go-json-experiment/json/jsontext"
 )
 
 // maxArrayDepth is the number of dimensions that an array may have in PostgreSQL.

@@ -4,9 +4,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/yuin/goldmark/ast"
-	"github.com/yuin/goldmark/parser"
-	gtext "github.com/yuin/goldmark/text"
+	"github.com/yuin/goldmark/v2/ast"
+	"github.com/yuin/goldmark/v2/parser"
+	"github.com/yuin/goldmark/v2/util"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/markup"
 )
@@ -20,7 +20,18 @@ const maxMarkdownBlocks = 250_000
 
 // markdownParser finds blocks only. Snippets are slices of the source, so inline markup needs no parsing. It is safe
 // for concurrent use.
-var markdownParser = parser.NewParser(parser.WithBlockParsers(parser.DefaultBlockParsers()...))
+var markdownParser = parser.New(parser.WithDefaultParsers(false), parser.WithBlockParsers(
+	util.Prioritized(parser.NewSetextHeadingParser(), 100),
+	util.Prioritized(parser.NewThematicBreakParser(), 200),
+	util.Prioritized(parser.NewListParser(), 300),
+	util.Prioritized(parser.NewListItemParser(), 400),
+	util.Prioritized(parser.NewCodeBlockParser(), 500),
+	util.Prioritized(parser.NewATXHeadingParser(), 600),
+	util.Prioritized(parser.NewFencedCodeBlockParser(), 700),
+	util.Prioritized(parser.NewBlockquoteParser(), 800),
+	util.Prioritized(parser.NewHTMLBlockParser(), 900),
+	util.Prioritized(parser.NewParagraphParser(), 1000),
+))
 
 // MarkdownSections returns the sections of a Markdown text that have something below their heading. Other headings
 // become blocks of the section before them.
@@ -30,7 +41,7 @@ func MarkdownSections(text string) []Section {
 		return PlainSections(text, Options{})
 	}
 	var o outline
-	root := markdownParser.Parse(gtext.NewReader([]byte(text)))
+	root := markdownParser.ParseStringSource(text)
 	for _, span := range children(root, text, 0, len(text)) {
 		if heading, ok := span.node.(*ast.Heading); !ok {
 			o.current.blocks = append(o.current.blocks, span.blocks(text)...)
@@ -43,8 +54,7 @@ func MarkdownSections(text string) []Section {
 
 func headingText(heading *ast.Heading, source string) string {
 	var words []string
-	for i := range heading.Lines().Len() {
-		line := heading.Lines().At(i)
+	for _, line := range heading.Source() {
 		words = append(words, strings.Fields(source[line.Start:line.Stop])...)
 	}
 	return strings.Join(words, " ")
@@ -98,10 +108,7 @@ func children(parent ast.Node, source string, from, to int) (spans []span) {
 			continue
 		}
 		last := &spans[len(spans)-1]
-		at := min(node.Pos(), to)
-		if node.Type() == ast.TypeBlock && node.Kind() == ast.KindCodeBlock && node.Lines().Len() > 0 {
-			at = min(node.Lines().At(0).Start, to)
-		}
+		at := min(position(node), to)
 		if at <= last.from {
 			continue
 		}
@@ -112,6 +119,18 @@ func children(parent ast.Node, source string, from, to int) (spans []span) {
 		}
 	}
 	return spans
+}
+
+// position returns an offset in the first line of a node.
+func position(node ast.Node) int {
+	// Pos is -1 for a paragraph of one line, unless a paragraph transformer has run.
+	if paragraph, ok := node.(*ast.Paragraph); ok && len(paragraph.Source()) > 0 {
+		return paragraph.Source()[0].Start
+	}
+	if code, ok := node.(*ast.CodeBlock); ok && !isFenced(code) && len(code.Value.Segments()) > 0 {
+		return code.Value.Segments()[0].Start
+	}
+	return node.Pos()
 }
 
 // blocks returns the blocks of a span.
@@ -130,11 +149,11 @@ func (s span) blocks(source string) []block {
 		if strings.Trim(text, "-*_ \t") == "" {
 			return nil
 		}
-	case ast.KindFencedCodeBlock:
-		b.kind = codeBlock
-		b.head, b.foot = fences(text)
 	case ast.KindCodeBlock:
 		b.kind = codeBlock
+		if isFenced(s.node.(*ast.CodeBlock)) {
+			b.head, b.foot = fences(text)
+		}
 	case ast.KindList, ast.KindListItem, ast.KindBlockquote:
 		b.kind = listBlock
 		if s.node.HasChildren() {
@@ -145,11 +164,13 @@ func (s span) blocks(source string) []block {
 				return parts
 			}
 		}
-	case ast.KindParagraph, ast.KindTextBlock:
+	case ast.KindParagraph:
 		return withTable(b)
 	}
 	return []block{b}
 }
+
+func isFenced(code *ast.CodeBlock) bool { return code.CodeBlockKind == ast.CodeBlockKindFenced }
 
 // fences returns the first and the last line of fenced code, with the line ends towards the code.
 func fences(code string) (head, foot string) {
@@ -215,7 +236,7 @@ func SlideSections(text string, _ Options) (sections []Section) {
 		if isPlain {
 			blocks = paragraphs(body)
 		} else {
-			for _, span := range children(markdownParser.Parse(gtext.NewReader([]byte(body))), body, 0, len(body)) {
+			for _, span := range children(markdownParser.ParseStringSource(body), body, 0, len(body)) {
 				blocks = append(blocks, span.blocks(body)...)
 			}
 		}
