@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { readFile } from "node:fs/promises";
+import { stripTypeScriptTypes } from "node:module";
 import test from "node:test";
 import { Snipdb } from "snipdb";
-import ts from "typescript";
 
 const endpoints = process.env.SNIPDB_ENDPOINTS?.split(",");
 const withNodes = { skip: !endpoints && "SNIPDB_ENDPOINTS names no nodes", timeout: 120_000 };
@@ -96,8 +96,7 @@ for (const call of ["search", "recall"]) {
 async function readmeChat() {
   const readme = await readFile(new URL("../README.md", import.meta.url), "utf8");
   const [, example] = /## Chats.*?```ts\n(.*?)```/s.exec(readme);
-  const source = `export default async (db) => { ${example}; return chat; }`;
-  const code = ts.transpile(source, { target: ts.ScriptTarget.ES2022, module: ts.ModuleKind.ES2022 });
+  const code = stripTypeScriptTypes(`export default async (db) => { ${example}; return chat; }`);
   const { default: run } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
   const chat = await run({ collection: (_, options) => newCollection(options) });
   return async (thread, message, reply = "Noted.") => {
