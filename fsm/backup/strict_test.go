@@ -69,7 +69,11 @@ func (f *strictS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	respond := func(status int, a s3Response) {
 		w.Header().Set("Content-Type", "application/xml")
 		w.WriteHeader(status)
-		_ = xml.NewEncoder(w).Encode(a)
+		root := "Result"
+		if a.Code != "" { // the SDK takes an error's code only from this element
+			root = "Error"
+		}
+		_ = xml.NewEncoder(w).EncodeElement(a, xml.StartElement{Name: xml.Name{Local: root}})
 	}
 	content, err := io.ReadAll(r.Body)
 	if err != nil {
