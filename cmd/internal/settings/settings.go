@@ -129,13 +129,24 @@ func (v *Values) Apply(flag *pflag.Flag, name string) (source string, err error)
 		return Default, nil
 	}
 	for _, value := range values {
-		err = errors.Join(err, flag.Value.Set(value))
+		err = errors.Join(err, set(flag, value))
 	}
 	flag.Changed = true
 	if err != nil {
 		return source, fmt.Errorf("%s: %w", where, err)
 	}
 	return source, nil
+}
+
+// scalarType matches pflag's types whose errors don't name the value, and which hold no secret.
+var scalarType = regexp.MustCompile(`^(bool|duration|u?int\d*|float\d+)$`)
+
+func set(flag *pflag.Flag, value string) error {
+	err := flag.Value.Set(value)
+	if err != nil && scalarType.MatchString(flag.Value.Type()) {
+		return fmt.Errorf("%q %w", value, err)
+	}
+	return err
 }
 
 // words converts a YAML value to the values of a flag: one for each item of a list, and key=value for each item
