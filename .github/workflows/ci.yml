@@ -40,10 +40,15 @@ jobs:
           node-version: 26
           package-manager-cache: false
 
-      # .ci/install-servers needs it.
+      # The next step and .ci/install-servers need it.
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
+
+      - name: Install Python, because Debian's is too old
+        run: |
+          micromamba create -y -p /opt/python -c conda-forge "python=$(cat .python-version)" pip
+          echo /opt/python/bin >>"$GITHUB_PATH"
 
       # Modules, compiled packages, and the tools of the client tests. No test result is taken from a cache.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5

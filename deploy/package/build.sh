@@ -118,6 +118,8 @@ image() {
   archive -C "$root" --owner=0 --group=0 -cf "$to" manifest.json "$config" layer.tar.gz
 }
 
+has_python() { "$PYTHON" -c 'import sys; sys.exit(sys.version_info < (3, 15))' 2>/dev/null; }
+
 # full_wheel makes the wheel with the staged programs and the Python client.
 full_wheel() {
   empty_folder "$programs/wheel"
@@ -127,8 +129,8 @@ full_wheel() {
 # wheels makes the two wheels with the staged programs, and those of the Python client and the frameworks.
 wheels() {
   local client
-  if ! "$PYTHON" -m venv "$dir/venv" >/dev/null 2>&1; then
-    echo "deploy/package/build.sh: no wheels were made; they need python3 and python3-venv" >&2
+  if ! has_python || ! "$PYTHON" -m venv "$dir/venv" >/dev/null 2>&1; then
+    echo "deploy/package/build.sh: no wheels were made; they need Python 3.15 with venv" >&2
     return
   fi
   "$PYTHON" deploy/package/wheels.py snipdb-server "$release" "$arch" "$1/usr/bin" "$notices" "$out"
@@ -214,7 +216,7 @@ main() {
 
   case $target in
     wheel)
-      command -v "$PYTHON" >/dev/null || fail "the wheel needs $PYTHON: apt-get install python3"
+      has_python || fail "the wheel needs Python 3.15 or newer: install it, or name it in PYTHON"
       stage_programs "$dir/stage"
       full_wheel "$dir/stage"
       ls -sh "$programs"/wheel/*

@@ -77,8 +77,8 @@ func (p *Program) Install(t *testing.T, command ...string) {
 	}
 }
 
-// minNode is the oldest major version of Node.js that Redocly's linter runs on.
-const minNode = 20
+// minNode is the oldest major version of Node.js that the programs run on.
+const minNode = 26
 
 // InstallNode installs the packages of package-lock.json.
 func (p *Program) InstallNode(t *testing.T) {
