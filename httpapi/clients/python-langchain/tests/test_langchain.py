@@ -11,6 +11,8 @@ from langchain_core.embeddings import DeterministicFakeEmbedding
 from langchain_core.indexing import IndexingResult, index
 from langchain_core.messages import AIMessage, HumanMessage, SystemMessage, ToolMessage
 from langchain_core.structured_query import Comparator, Comparison, Operation, Operator, StructuredQuery
+from langchain_core.tools import StructuredTool
+from langchain_core.utils.function_calling import convert_to_openai_tool
 from langchain_core.vectorstores import InMemoryVectorStore
 
 from langchain_snipdb import (
@@ -240,3 +242,9 @@ def test_a_question_has_no_operators(db: snipdb.Client, name: str) -> None:
         assert len(store.search("trains -Lisbon +urgent", search_type)) == 1
     assert len(store.similarity_search_with_relevance_scores("trains -Lisbon")) == 1
     assert store.similarity_search("trains -Lisbon", syntax="operators", mode="text") == []
+
+
+@pytest.mark.parametrize("call", ["search", "recall", "delete", "count", "count_by", "update_many"])
+def test_a_call_of_the_client_becomes_a_tool(db: snipdb.Client, name: str, call: str) -> None:
+    tool = StructuredTool.from_function(getattr(db.collection(name), call))
+    assert "where" in convert_to_openai_tool(tool)["function"]["parameters"]["properties"]

@@ -61,8 +61,8 @@ CONDITIONS = (
 )  # fmt: skip
 
 # A deletion's arguments default to ..., so that it can tell an omitted argument from None.
-type _NodeIds = list[str] | EllipsisType | None
-type _Filters = MetadataFilters | EllipsisType | None
+_NodeIds = list[str] | EllipsisType | None
+_Filters = MetadataFilters | EllipsisType | None
 
 
 class SnipdbVectorStore(BasePydanticVectorStore):

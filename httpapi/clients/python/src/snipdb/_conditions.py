@@ -21,9 +21,10 @@ from ._data import ForcedOwner, Id, Owner, as_ids, as_owner, owner_json
 from ._settings import given
 from ._values import identifier, json_value
 
-type Where = Mapping[str, Any]
-type OwnerPair = Sequence[Id]
-type Omitted = EllipsisType  # the default of a parameter that refuses None
+# These are no `type` statements, because pydantic must see through them to make a tool's schema from a signature.
+Where = Mapping[str, Any]
+OwnerPair = Sequence[Id]
+Omitted = EllipsisType  # the default of a parameter that refuses None
 
 
 # Limits for one request that selects documents by id. The ids go into the URL, and proxies refuse a request line of

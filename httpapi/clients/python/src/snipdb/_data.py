@@ -11,10 +11,10 @@ from uuid import UUID
 from ._results import Result, as_json, attributes_as_json
 from ._values import identifier
 
-type Metadata = dict[str, Any]
-type Vector = Sequence[float]
-type Id = str | int | UUID
-type Ids = Literal["global", "per_owner"]
+Metadata = dict[str, Any]
+Vector = Sequence[float]
+Id = str | int | UUID
+Ids = Literal["global", "per_owner"]
 
 
 class Owner(NamedTuple):

@@ -14,7 +14,7 @@ from ._data import Owner
 from ._errors import Error
 from ._scope import Scope, consistency_query
 
-type OwnerIds = tuple[Owner | None, list[str]]
+OwnerIds = tuple[Owner | None, list[str]]
 
 FIRST_PAUSE = 0.05  # seconds between polls
 MAX_PAUSE = 1.0
