@@ -6,6 +6,9 @@ import subprocess
 import sys
 from pathlib import Path
 
+if sys.version_info < (3, 15):  # pip runs this backend before it can know what the package requires
+    sys.exit("snipdb needs Python 3.15 or newer")
+
 import wheels
 
 WITHOUT_BUILDING = """

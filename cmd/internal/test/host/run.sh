@@ -73,6 +73,13 @@ download_kubernetes() {
   find "$scratch" -type f \( -name ptp -o -name host-local -o -name loopback \) -exec cp -t "$1" {} +
 }
 
+# The guest's own Python is too old for the client.
+download_python() {
+  hash micromamba || fail "the guest's Python comes from conda-forge; install micromamba first"
+  micromamba create -y -q -p "$scratch" -c conda-forge "python=$(<.python-version)"
+  cp -a "$scratch"/{bin,lib} "$1"
+}
+
 provide_hub() {
   provide models download_model
   CGO_ENABLED=0 go build -o "$shared/hub" "./$here/hub"
@@ -93,6 +100,7 @@ case $suite in
   docker)
     provide base-image make_base_image
     provide_hub
+    provide interpreter download_python
     python3 -m pip install --quiet --target "$shared/python" ./httpapi/clients/python
     ;;
   kubernetes)

@@ -73,7 +73,7 @@ tour_searches_a_file() {
   tour 'snipctl import' bash -ec
 }
 
-tour_gives_an_agent_a_memory() { PYTHONPATH=/host/python tour 'import snipdb' python3 -c; }
+tour_gives_an_agent_a_memory() { PYTHONPATH=/host/python tour 'import snipdb' /host/interpreter/bin/python3 -c; }
 
 tour_kills_the_leader() {
   local leader
