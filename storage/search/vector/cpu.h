@@ -1,6 +1,6 @@
 // What the kernels share. All nodes must compute identical scores, so no
-// multiplication may be fused with an addition (FMA). GCC fuses none with
-// -std=c11; clang needs the pragma.
+// multiplication may be fused with an addition (FMA). GCC fuses none in
+// an ISO mode such as -std=c2x; clang needs the pragma.
 #ifndef SNIPDB_VECTOR_CPU_H
 #define SNIPDB_VECTOR_CPU_H
 

@@ -16,8 +16,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 )
 
-// The Parquet library lacks the deprecated codec LZ4, which Spark and Hive write, and can't be given further codecs.
-// This file converts such a file to Snappy, in memory.
+// Of the deprecated codec LZ4, which Spark and Hive write, the Parquet library reads neither frames nor Hadoop's groups
+// of several blocks. It can't be given another codec, so this file converts such a file to Snappy, in memory.
 
 func hasOldLZ4(meta *format.FileMetaData) bool {
 	isOld := func(c format.ColumnChunk) bool { return c.MetaData.Codec == format.Lz4 }

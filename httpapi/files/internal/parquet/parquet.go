@@ -104,7 +104,7 @@ func openParquet(file *io.SectionReader, budget *limit.Budget) (*parquet.File, e
 	return open(file)
 }
 
-// halfColumns reports for each leaf column whether it has 16-bit floats. The library's schema lacks that logical type.
+// halfColumns reports for each leaf column whether it has 16-bit floats.
 func halfColumns(meta *format.FileMetaData) (halves []bool) {
 	for _, e := range meta.Schema {
 		if e.Type.Valid && e.NumChildren.V == 0 {
