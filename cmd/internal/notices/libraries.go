@@ -14,20 +14,22 @@ import (
 // A library is a C or C++ library in the server. Its notices are the copyright file of its Debian package.
 type library struct {
 	name, license string
-	linkedAs      []string // as in the linker's -l. The first one finds the package
+	linkedAs      []string // as in the linker's -l
 	commonLicense string   // a license that the copyright file only refers to
-	unpacked      string   // the package with the copyright file, if deploy/libraries.sh may provide the library
+	debian        string   // the package with the copyright file
+	mayBeUnpacked bool     // by deploy/libraries.sh
 }
 
 // libraries are all that the server links besides RocksDB, including those that the compiler adds by itself.
 var libraries = []library{
-	{"Snappy", "BSD-3-Clause", []string{"snappy"}, "", "libsnappy-dev"},
-	{"LZ4", "BSD-2-Clause", []string{"lz4"}, "", "liblz4-dev"},
-	{"Zstandard", "BSD-3-Clause", []string{"zstd"}, "", "libzstd-dev"},
-	{"zlib", "Zlib", []string{"z"}, "", "zlib1g-dev"},
-	{"bzip2", "bzip2-1.0.6", []string{"bz2"}, "", "libbz2-1.0"},
-	{"GNU C Library", "LGPL-2.1-or-later", []string{"c", "m", "dl", "pthread", "resolv"}, "LGPL-2.1", ""},
-	{"GCC's libstdc++ and libgcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []string{"stdc++", "gcc"}, "GPL-3", ""},
+	{"Snappy", "BSD-3-Clause", []string{"snappy"}, "", "libsnappy-dev", true},
+	{"LZ4", "BSD-2-Clause", []string{"lz4"}, "", "liblz4-dev", true},
+	{"Zstandard", "BSD-3-Clause", []string{"zstd"}, "", "libzstd-dev", true},
+	{"zlib", "Zlib", []string{"z"}, "", "zlib1g-dev", true},
+	{"bzip2", "bzip2-1.0.6", []string{"bz2"}, "", "libbz2-1.0", true},
+	{"GNU C Library", "LGPL-2.1-or-later", []string{"c", "m", "dl", "pthread", "resolv"}, "LGPL-2.1", "libc6", false},
+	{"GCC's libstdc++ and libgcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []string{"stdc++", "gcc"}, "GPL-3",
+		"libstdc++6", false},
 }
 
 // rocksDBNotices are taken from the source of RocksDB 7.8.3. The library often doesn't come from a package, and
@@ -62,13 +64,13 @@ func librariesOf(packages []listedPackage) ([]component, error) {
 	return components, nil
 }
 
-// texts uses this machine's packages in a cross build too: notices don't depend on the architecture.
+// texts uses this machine's packages even in a cross build, or with a compiler that isn't Debian's, because a library
+// has the same notices there.
 func (l library) texts() []text {
 	if texts := l.unpackedTexts(); len(texts) > 0 {
 		return texts
 	}
-	name, _, _ := strings.Cut(debianPackage("gcc", l.linkedAs[0]), ":")
-	texts := readExisting(filepath.Join("/usr/share/doc", name, "copyright"))
+	texts := readExisting(filepath.Join("/usr/share/doc", l.debian, "copyright"))
 	if len(texts) > 0 && l.commonLicense != "" {
 		texts = append(texts, readExisting(filepath.Join("/usr/share/common-licenses", l.commonLicense))...)
 	}
@@ -80,10 +82,10 @@ func (l library) texts() []text {
 func (l library) unpackedTexts() []text {
 	for flag := range strings.FieldsSeq(os.Getenv("CGO_LDFLAGS")) {
 		folder, isFolder := strings.CutPrefix(flag, "-L")
-		if !isFolder || l.unpacked == "" {
+		if !isFolder || !l.mayBeUnpacked {
 			continue
 		}
-		if content, err := os.ReadFile(filepath.Join(folder, "..", "licenses", l.unpacked)); err == nil {
+		if content, err := os.ReadFile(filepath.Join(folder, "..", "licenses", l.debian)); err == nil {
 			return []text{{"copyright", string(content)}}
 		}
 	}

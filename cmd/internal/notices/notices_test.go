@@ -59,14 +59,14 @@ func TestUnpackedLibrariesBringTheirNotices(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, l := range libraries {
-		if l.unpacked == "" {
+		if !l.mayBeUnpacked {
 			continue
 		}
-		if !strings.Contains(string(pins), "/"+l.unpacked+"_") {
-			t.Errorf("deploy/libraries.txt lacks %s, which has the license of %s", l.unpacked, l.name)
+		if !strings.Contains(string(pins), "/"+l.debian+"_") {
+			t.Errorf("deploy/libraries.txt lacks %s, which has the license of %s", l.debian, l.name)
 		}
 		folder := t.TempDir()
-		if err := os.CopyFS(folder, fstest.MapFS{"licenses/" + l.unpacked: {Data: []byte(bsd)}}); err != nil {
+		if err := os.CopyFS(folder, fstest.MapFS{"licenses/" + l.debian: {Data: []byte(bsd)}}); err != nil {
 			t.Fatal(err)
 		}
 		t.Setenv("CGO_LDFLAGS", "-O2 -L"+folder+"/lib")
