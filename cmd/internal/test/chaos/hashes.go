@@ -82,5 +82,6 @@ func (r *Run) verifyNode(ctx context.Context, url string) error {
 			scan.Computed, scan.Stored, scan.Status, scan.Problems, scan.Error)
 	}
 	r.figures.Scanned += scan.Rows
+	r.verified = max(r.verified, scan.Index)
 	return nil
 }

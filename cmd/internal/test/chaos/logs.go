@@ -38,10 +38,11 @@ func checkLog(book *Book[Entry], node string, entries []Entry, committed uint64)
 
 // compareLog reads the log of a stopped node. It reads a copy, because opening
 // the log repairs what a crash has left, and the next start must do that. What
-// clients have seen is committed.
+// clients have seen is committed, and so is what the final scans have seen: by
+// then, the embedder's entries may have pushed the clients' out of the logs.
 func (r *Run) compareLog(n *proctest.Node) {
 	r.tb.Helper()
-	committed := r.load.History.Highest()
+	committed := max(r.load.History.Highest(), r.verified)
 	dir, err := os.MkdirTemp("", "snipdb-chaos-log-")
 	if err != nil {
 		r.tb.Fatal(err)

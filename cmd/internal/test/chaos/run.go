@@ -110,6 +110,7 @@ type Run struct {
 	reigns     []Reign
 	log        *Book[Entry]
 	hashes     *Book[wire.HashPoint]
+	verified   uint64 // the highest index at which a node has scanned its state at the end
 }
 
 // smallLimits returns flags with which nodes take and install snapshots all the time. The seed decides how
