@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 LIBC = ctypes.CDLL(None, use_errno=True)
-SYS_PROCESS_MADVISE = 440  # on amd64 and arm64
+# The numbers are the same on amd64 and arm64.
+SYS_PIDFD_OPEN = 434  # some builds of Python lack os.pidfd_open
+SYS_PROCESS_MADVISE = 440
 MADV_PAGEOUT = 21
 MAX_ADVISED_BYTES = 1 << 30  # one call of process_madvise handles less than 2 GiB
 DATA_SUFFIXES = (".sst", ".blob", ".cache")
@@ -62,7 +64,9 @@ class PageCache:
                     self._page_out(address, min(end - address, MAX_ADVISED_BYTES))
 
     def _page_out(self, address: int, length: int) -> None:
-        process = os.pidfd_open(self._pid)
+        process = LIBC.syscall(SYS_PIDFD_OPEN, self._pid, 0)
+        if process < 0:
+            raise OSError(ctypes.get_errno(), "pidfd_open has failed")
         region = (ctypes.c_size_t * 2)(address, length)
         result = LIBC.syscall(SYS_PROCESS_MADVISE, process, region, ctypes.c_size_t(1), MADV_PAGEOUT, 0)
         os.close(process)
