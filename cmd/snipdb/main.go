@@ -78,6 +78,7 @@ func rootCommand(config *node.Config) *cobra.Command {
 		SilenceUsage:  true,
 		SilenceErrors: true,
 	}
+	settings.ShortenHelp(root)
 	root.AddCommand(
 		serveCommand(config),
 		prepare.Command(),

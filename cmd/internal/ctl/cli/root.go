@@ -84,6 +84,7 @@ environment, which wins over the file.
 		},
 		RunE: needsCommand,
 	}
+	settings.ShortenHelp(root)
 	f := root.PersistentFlags()
 	f.StringSliceVar(&s.Endpoints, "endpoints", []string{defaultEndpoint},
 		"addresses of the nodes, comma-separated; https:// or http:// may be left out")

@@ -14,7 +14,7 @@ var (
 	commandList = regexp.MustCompile(`\nAvailable Commands:\n(  .*\n)+`)
 	commandRow  = regexp.MustCompile(`(?m)^  (\S+) +(.*)$`)
 	// boilerplate matches what a help text repeats from the help of its parent command.
-	boilerplate = regexp.MustCompile(`\nGlobal Flags:\n(  .*\n)+|  -h, --help\b.*\n|\nUse ".* --help" for more .*\n`)
+	boilerplate = regexp.MustCompile(`\nGlobal Flags:\n(  .*\n)+|  -h, --help .*\n|\nUse ".* --help" for more .*\n`)
 	// hostDefault matches the only default that depends on the machine.
 	hostDefault = regexp.MustCompile(`(--node-id string .*)\(default ".*"\)`)
 )
