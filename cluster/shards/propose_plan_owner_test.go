@@ -76,9 +76,11 @@ func TestAnOwnersListedDocumentsNeedNoOtherShard(t *testing.T) {
 // startAtLevel9 starts a shard with the log that it had in a cluster of the shards default, b and c at format level 9.
 // The first owner in b has put the document d, deleted it with the key "before", and put it again. The router of that
 // level stored the key in default.
+//
+// The log has the addresses of that cluster, so startAtLevel9 waits until the nodes know each other's new ones.
 func startAtLevel9(t *testing.T, name string, join ...*node) *node {
 	t.Helper()
-	return startNodeWith(t, name, func(n *node) {
+	started := startNodeWith(t, name, func(n *node) {
 		stored, err := os.ReadFile(filepath.Join("testdata", "level9", name+".bin"))
 		must(t, err)
 		log, err := command.Decode(stored)
@@ -88,6 +90,18 @@ func startAtLevel9(t *testing.T, name string, join ...*node) *node {
 			must(t, err)
 		}
 	}, join...)
+	all := append([]*node{started}, join...)
+	eventually(t, "the shards know each other's addresses", func() error {
+		for _, n := range all {
+			for _, other := range all {
+				if m, _ := findMember(n.shards.catalog.current(), other.id); m.GetRaftAddr() != other.addr {
+					return fmt.Errorf("%s looks for %s at %s", n.id, other.id, m.GetRaftAddr())
+				}
+			}
+		}
+		return nil
+	})
+	return started
 }
 
 func TestAShardThatAnUpgradeHasLeftOutExchangesNoData(t *testing.T) {
@@ -96,18 +110,15 @@ func TestAShardThatAnUpgradeHasLeftOutExchangesNoData(t *testing.T) {
 	first.raiseToNewestLevel()
 	b := startAtLevel9(t, "b", first)
 	send := func(from *node, to string) error {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		_, err := from.shards.client.proposeTo(ctx, to, contract.Write{}, ownersDeletion("new", "nobody"))
 		return err
 	}
-	eventually(t, "the old shard gets no write", func() error {
-		err := send(first, "b")
-		if contract.Outcome(err) != contract.OutcomeNotApplied || !strings.Contains(fmt.Sprint(err), "upgrade and start") {
-			return fmt.Errorf("got %v", err)
-		}
-		return nil
-	})
+	err := send(first, "b")
+	if contract.Outcome(err) != contract.OutcomeNotApplied || !strings.Contains(fmt.Sprint(err), "upgrade and start") {
+		t.Errorf("the write to the old shard got %v", err)
+	}
 	if err := send(b, Default); !remoteSays(err, contract.ErrOldData) {
 		t.Errorf("the old shard's write got %v", err)
 	}
@@ -125,19 +136,11 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 	owner := b.ownersIn("b", 1)[0]
 
 	// While c is down, the catalog has no level, and doesn't say when the old keys expire.
-	eventually(t, "the shards know each other's addresses", func() error {
-		for _, n := range []*node{first, b} {
-			if m, _ := findMember(b.shards.catalog.current(), n.id); m.GetRaftAddr() != n.addr {
-				return fmt.Errorf("%s is at %s", n.id, m.GetRaftAddr())
-			}
-		}
-		return nil
-	})
 	if !b.wantChanged(ownersDeletion("before", owner, "d"), 1) {
 		t.Fatal("the request from before the upgrade was applied again")
 	}
 
-	startAtLevel9(t, "c", first).raiseToNewestLevel()
+	startAtLevel9(t, "c", first, b).raiseToNewestLevel()
 	eventually(t, "the catalog has the level", func() error {
 		if b.shards.catalog.current().GetLevel() == 0 {
 			return errors.New("not yet")
