@@ -31,18 +31,21 @@ fail() {
   exit 1
 }
 
-# check_go fails if Go is missing, or can't switch to the version that it must build with. That is the one in go.mod if
-# the installed Go is older, or the one in GOTOOLCHAIN, which make sets for an untested Go (see toolchain.sh).
+# check_go fails if Go is missing, or can't switch to the version that it must build with. That is the toolchain in go.mod
+# if the installed Go is older, or the one in GOTOOLCHAIN, which make sets for an untested Go (see toolchain.sh).
 check_go() {
-  local key want said installed
+  local key want toolchain said installed
   while read -r key want && [ "$key" != go ]; do :; done <go.mod
+  while read -r key toolchain && [ "$key" != toolchain ]; do :; done <go.mod
   if ! have go; then
     fail "Go is not installed. Install Go $want or newer from https://go.dev/dl/, and add its bin folder to the PATH."
   fi
   if said=$(go list -m 2>&1); then return; fi
   installed="$(GOTOOLCHAIN=local go env GOVERSION) in $(command -v go)"
-  if [[ ${GOTOOLCHAIN:-} == go* ]]; then
-    fail "$installed can't build snipdb with the toolchain $GOTOOLCHAIN." \
+  if [[ ${GOTOOLCHAIN:-} == go* ]]; then toolchain=$GOTOOLCHAIN; fi
+  # The installed Go may be new enough, and only the download of the toolchain has failed.
+  if GOTOOLCHAIN=local go list -m &>/dev/null; then
+    fail "$installed can't build snipdb with the toolchain $toolchain." \
       "Install that version from https://go.dev/dl/, or set GOTOOLCHAIN=local to try your own. Go said: $said"
   fi
   fail "snipdb needs Go $want or newer, and this is $installed." "Install it from https://go.dev/dl/. Go said: $said"

@@ -16,8 +16,8 @@ series() {
 
 is_untested() { [ "$(series "$1")" -gt "$(series "$tested")" ]; }
 
-# select_toolchain leaves an installed Go of the tested series alone, so that its user keeps that Go's security fixes. An
-# older Go downloads the version in go.mod by itself, but a later one never goes back unless GOTOOLCHAIN tells it to.
+# select_toolchain leaves a later patch of the tested series alone, so that its user keeps that Go's security fixes. An
+# older Go downloads the toolchain in go.mod by itself, but a later one never goes back unless GOTOOLCHAIN tells it to.
 select_toolchain() {
   local installed
   installed=$(GOTOOLCHAIN=local go env GOVERSION 2>/dev/null) || return 0 # deploy/setup.sh reports a missing Go

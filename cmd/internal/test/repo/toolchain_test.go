@@ -25,7 +25,7 @@ case $toolchain in go*) version=$toolchain ;; *) version='`+version+`' ;; esac
 case $* in
 "env GOTOOLCHAIN") echo "$toolchain" ;;
 "env GOVERSION") echo "$version" ;;
-list*) [ -z "$OFFLINE" ] && echo "$LATEST" ;;
+list*) [ "$toolchain" = local ] || { [ -z "$OFFLINE" ] && echo "$LATEST"; } ;;
 esac`)
 	return "PATH=" + dir + ":" + os.Getenv("PATH")
 }
@@ -75,10 +75,12 @@ func TestAReleaseSaysIfThereIsALaterSeriesOfGo(t *testing.T) {
 }
 
 func TestSetupSaysHowToBuildIfTheTestedGoCannotBeDownloaded(t *testing.T) {
-	_, newest := testedGo(t)
-	out, err := script("setup.sh", withFakeGo(t, "go1.100.1", "auto"), "GOTOOLCHAIN="+newest, "OFFLINE=true", noApt)
-	namesBothWays := strings.Contains(out, "with the toolchain "+newest) && strings.Contains(out, "GOTOOLCHAIN=local")
-	if err == nil || !namesBothWays {
-		t.Errorf("%v\n%s", err, out)
+	oldest, newest := testedGo(t)
+	for installed, setByMake := range map[string]string{"go1.100.1": newest, oldest: ""} {
+		out, err := script("setup.sh", withFakeGo(t, installed, "auto"), "GOTOOLCHAIN="+setByMake, "OFFLINE=true", noApt)
+		namesBothWays := strings.Contains(out, "with the toolchain "+newest) && strings.Contains(out, "GOTOOLCHAIN=local")
+		if err == nil || !namesBothWays {
+			t.Errorf("with %s: %v\n%s", installed, err, out)
+		}
 	}
 }
