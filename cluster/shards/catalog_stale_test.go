@@ -114,6 +114,10 @@ func TestAReplacedShardLearnsItWithoutTheDefaultShard(t *testing.T) {
 	must(t, first.close(t.Context()))
 	first.addr, first.pollInterval = "", time.Hour
 	first.open()
+	// Only a node with a fresh copy gossips. With rare polls, the copy of c stays fresh even if the machine stalls.
+	must(t, c.close(t.Context()))
+	c.pollInterval = time.Hour
+	c.open()
 	eventually(t, "c knows the successor", func() error {
 		if got := c.shards.Clusters()["b"]; got != "heir" {
 			return errors.New(got)
