@@ -44,6 +44,10 @@ func (x *execution) mutate(m *command.Mutation) (*command.Result, error) {
 	if err == nil && x.sys.shard != nil {
 		err = cmp.Or(c.checkTargetSlot(m), c.checkOwnerSlot(m))
 	}
+	if err == nil && m.GetAssumesCollection() && c.coll == nil {
+		err = refuse(command.Outcome_COLLECTION_GONE,
+			"collection %q was deleted while the write was prepared: retry", c.name)
+	}
 	if err == nil && m.GetExistingCollection() {
 		err = c.requireCollection()
 	}

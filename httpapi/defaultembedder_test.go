@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -25,6 +26,10 @@ func (oneEmbedder) Warning(context.Context, *snippet.Collection) string { return
 
 func (oneEmbedder) WithStandIn(_ context.Context, c *snippet.Collection) *snippet.Collection {
 	return c
+}
+
+func (oneEmbedder) ModelFor(context.Context, *snippet.Collection) (int, func(string) error, error) {
+	return 3, func(string) error { return nil }, nil
 }
 
 func (oneEmbedder) KeepsFormerSettings(context.Context, *snippet.Collection) (bool, error) {
@@ -79,5 +84,56 @@ func TestTheLinesOfAnImportCreateTheirCollectionOnce(t *testing.T) {
 	defer v.Close()
 	if got, err := v.Collection("notes"); creations.Load() != 1 || got == nil || got.Embedder != "e" {
 		t.Errorf("%d creations of %+v, %v", creations.Load(), got, err)
+	}
+}
+
+// lagBehind makes the node miss a change of the collection notes, as a follower does that hasn't heard of the commit yet.
+// The change takes effect before the node's next proposal, or when the node reads more than its local state.
+func (n *node) lagBehind(change *command.Mutation) {
+	change.Collection = "notes"
+	catchUp := sync.OnceValue(func() error {
+		_, err := n.apply(&command.Command{ProposedMs: 1, Op: &command.Command_Mutation{Mutation: change}})
+		return err
+	})
+	n.onPropose = func(context.Context, *command.Command) error { return catchUp() }
+	n.onView = func(_ context.Context, c contract.Consistency) error {
+		if c.Level == contract.Local {
+			return nil
+		}
+		return catchUp()
+	}
+}
+
+func TestALaggingNodeGivesARecreatedCollectionTheDefaultEmbedder(t *testing.T) {
+	for name, write := range map[string]struct{ method, path, body string }{
+		"by itself":      {"PUT", "", `{}`},
+		"by a document":  {"PUT", "/docs/a", `{"content":"a"}`},
+		"by a batch":     {"POST", "/batch", `{"operations":[{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`},
+		"by a new owner": {"PUT", "/docs/a", `{"content":"a","owner":{"type":"user","id":"ana"}}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+			n.want(t, 201, nil, "PUT", notes, `{"embedder":"","ids":"per_owner"}`)
+			deletion := &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}}
+			n.lagBehind(&command.Mutation{Op: deletion})
+			if a := n.do(t, write.method, notes+write.path, write.body, "Idempotency-Key", "k"); a.status >= 300 {
+				t.Fatalf("%d %s", a.status, a.body)
+			}
+			v := n.view()
+			defer v.Close()
+			if got, err := v.Collection("notes"); got == nil || got.Embedder != "e" || got.Dimension != 3 {
+				t.Errorf("the collection is %+v, %v", got, err)
+			}
+		})
+	}
+}
+
+func TestALaggingNodeAddsNoEmbedderToAnExistingCollection(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+	n.lagBehind(&command.Mutation{Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}}})
+	var got wire.Collection
+	n.want(t, 200, &got, "PUT", notes, `{"metric":"dot"}`)
+	if got.Embedder != "" || got.Dimension != 0 || got.Metric != "dot" {
+		t.Errorf("the collection is %+v", got)
 	}
 }

@@ -226,7 +226,7 @@ func (p *plan) learnReassignment(r *command.Result) bool {
 	}
 	o := p.operations[r.GetFailedOperation()]
 	var collectionDeleted, ownerDeleted, deleted bool
-	for _, m := range p.mutations()[:o.clientOp] {
+	for _, m := range p.cmd.Mutations()[:o.clientOp] {
 		collectionDeleted = collectionDeleted || m.GetDeleteCollection() != nil
 		ownerDeleted = ownerDeleted || m.GetDeleteOwner() != nil
 		deleted = deleted || m.GetDeleteDocument() != nil && m.DocumentID() == o.mutation.DocumentID()

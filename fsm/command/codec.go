@@ -137,8 +137,8 @@ func (o Outcome) Applied() bool {
 // the router to retry, and the retry must be able to run under the same key.
 func (o Outcome) Kept() bool {
 	switch o {
-	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT, Outcome_USAGE_PENDING,
-		Outcome_CHUNKS_NEEDED:
+	case Outcome_WRITE_CONFLICT, Outcome_METRIC_CONFLICT, Outcome_IDS_CONFLICT, Outcome_COLLECTION_GONE,
+		Outcome_USAGE_PENDING, Outcome_CHUNKS_NEEDED:
 		return false
 	}
 	return !o.OfShards()

@@ -184,7 +184,7 @@ func (p *Proposal) Texts(result *command.Result) (all []Texts) {
 			all = append(all, texts)
 		}
 	}
-	for i, m := range mutationsOf(p.command) {
+	for i, m := range p.command.Mutations() {
 		r := result // a batch has an item for each mutation
 		if i < len(result.GetItems()) {
 			r = result.GetItems()[i]

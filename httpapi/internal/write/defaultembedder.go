@@ -4,22 +4,19 @@ import (
 	"context"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
-// client sends vectors of its own or a dimension, and so makes the embeddings. If another write creates the collection
-// between this check and the command, that write's choice stands.
+// client sends vectors of its own or a dimension, and so makes the embeddings.
 func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error {
 	name := o.w.opts.DefaultEmbedder
 	if name == "" || o.ExistingCollection || o.ownVectors || o.w.hasClientVectors(p, name) {
 		return nil
 	}
-	mutations := mutationsOf(p.command)
+	mutations := p.command.Mutations()
 	if !slices.ContainsFunc(mutations, takesDefaultEmbedder) {
 		return nil
 	}
@@ -28,19 +25,31 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 		// came first, the collection would have global ids.
 		return nil
 	}
-	if coll, err := o.w.localCollection(ctx, p); err != nil || coll != nil {
-		return err
-	}
-	dimension := proto.Uint32(uint32(o.w.opts.Embedders.Dimensions(name)))
 	for _, m := range mutations {
 		if put := m.GetPutCollection(); put != nil && takesDefaultEmbedder(m) {
-			put.Embedder = &name
-			put.Dimension = dimension
-			return nil
+			// The local state won't do: if it lacked a collection that exists, the put would change its embedder.
+			coll, err := o.w.collectionAt(ctx, p, contract.Consistency{Level: contract.Linearizable})
+			if err == nil && coll == nil {
+				o.w.setDefaultEmbedder(put)
+			}
+			return err
 		}
 	}
-	// The put of a document would create the collection without an embedder, so it is created by a command of its own.
-	return o.createCollection(ctx, p, &command.PutCollection{Embedder: &name, Dimension: dimension})
+	coll, err := o.w.localCollection(ctx, p)
+	if err != nil {
+		return err
+	}
+	// If the collection has been deleted since, the state machine answers COLLECTION_GONE.
+	p.command.AssumeCollection(coll != nil)
+	if coll != nil {
+		return nil
+	}
+	return o.createCollection(ctx, p, contract.Consistency{Level: contract.Local})
+}
+
+func (w *Writer) setDefaultEmbedder(put *command.PutCollection) {
+	put.Embedder = new(w.opts.DefaultEmbedder)
+	put.Dimension = new(uint32(w.opts.Embedders.Dimensions(w.opts.DefaultEmbedder)))
 }
 
 // takesDefaultEmbedder reports whether a mutation may create its collection without saying where its vectors come from.
@@ -57,11 +66,12 @@ func takesDefaultEmbedder(m *command.Mutation) bool {
 	return put.Embedder == nil && put.Dimension == nil
 }
 
-// createCollection creates the collection of a proposal, unless it exists.
+// createCollection creates the collection of a proposal with the default embedder, unless it exists in state. The put
+// of a document would create it without an embedder. If another write creates it first, that write's choice stands.
 //
 // A node does that for one write per collection at a time. With shards, each creation is a transaction in all of them,
 // and those of an import's first lines would conflict with each other until their deadlines.
-func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *command.PutCollection) error {
+func (o *Operation) createCollection(ctx context.Context, p *Proposal, state contract.Consistency) error {
 	done := make(chan struct{})
 	for {
 		other, running := o.w.creating.LoadOrStore(p.collection, done)
@@ -76,10 +86,12 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, put *comm
 	}
 	defer close(done)
 	defer o.w.creating.Delete(p.collection)
-	coll, err := o.w.localCollection(ctx, p)
+	coll, err := o.w.collectionAt(ctx, p, state)
 	if err != nil || coll != nil { // usually the write that this one has waited for has created it
 		return err
 	}
+	put := &command.PutCollection{}
+	o.w.setDefaultEmbedder(put)
 	first := &command.Mutation{
 		Collection: p.collection,
 		Condition:  &command.Condition{IfAbsent: true},

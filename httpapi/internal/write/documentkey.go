@@ -40,7 +40,7 @@ func (b *Builder) SetOwner(in *wire.DocumentInput, owner *wire.Owner) error {
 // assumeIDs returns whether to build a command for a collection with ids per owner. The local state is enough for that:
 // if it is behind, or can't be read, the state machine answers IDS_CONFLICT.
 func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err error) {
-	mutations := mutationsOf(p.command)
+	mutations := p.command.Mutations()
 	scope := OwnerOf(p.command.GetScope())
 	namesOwner := func(m *command.Mutation) bool { return !m.NamedOwner(scope).IsZero() }
 	if !slices.ContainsFunc(mutations, namesOwner) {
@@ -61,7 +61,7 @@ func (w *Writer) assumeIDs(ctx context.Context, p *Proposal) (perOwner bool, err
 // It may be called again with the other assumption.
 func setKeys(c *command.Command, perOwner bool) {
 	scope := OwnerOf(c.GetScope())
-	for _, m := range mutationsOf(c) {
+	for _, m := range c.Mutations() {
 		// A batch can change the kind of ids for its later operations. After a deletion, a put creates the collection
 		// again, with global ids.
 		if put := m.GetPutCollection(); put != nil && put.IdsPerOwner != nil {
@@ -85,7 +85,7 @@ func OwnerOf(o *command.Owner) snippet.Owner { return snippet.Owner{Type: o.GetT
 
 // OnlyOwner returns the owner that a command names. It is zero if the command names none, or several.
 func OnlyOwner(c *command.Command) (only snippet.Owner) {
-	for _, m := range mutationsOf(c) {
+	for _, m := range c.Mutations() {
 		named := cmp.Or(OwnerOf(m.GetDeleteOwner().GetOwner()), m.NamedOwner(OwnerOf(c.GetScope())))
 		only = cmp.Or(only, named)
 		if !named.IsZero() && named != only {

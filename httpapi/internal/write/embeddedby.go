@@ -192,7 +192,7 @@ func (o *Operation) findTitles(ctx context.Context, p *Proposal) (err error) {
 		return nil
 	}
 	titles := map[snippet.Key]string{} // as they are after the mutations so far
-	for _, m := range mutationsOf(p.command) {
+	for _, m := range p.command.Mutations() {
 		key := m.DocumentKey()
 		snippets := m.GetAppendSnippets().GetSnippets()
 		switch op := m.GetOp().(type) {
@@ -247,7 +247,7 @@ func collectionStates(now *snippet.Collection, c *command.Command) []snippet.Col
 		coll = *now
 	}
 	states := []snippet.Collection{coll}
-	for _, m := range mutationsOf(c) {
+	for _, m := range c.Mutations() {
 		switch put := m.GetPutCollection(); {
 		case m.GetDeleteCollection() != nil:
 			coll = snippet.Collection{}

@@ -22,7 +22,7 @@ func (o *Operation) checkEmbedderChange(ctx context.Context, p *Proposal) error 
 	if o.w.opts.Embedders == nil || !o.Scope.IsZero() {
 		return nil
 	}
-	for _, m := range mutationsOf(p.command) {
+	for _, m := range p.command.Mutations() {
 		put := m.GetPutCollection()
 		if m.GetDeleteCollection() != nil || put.GetReembed() {
 			return nil // the stored vectors are deleted or replaced, so any embedder will do from here on

@@ -66,7 +66,7 @@ func (s *Sample) Add(p *Proposal) {
 		// No vectors, or the response already reports another model.
 		return
 	}
-	for _, m := range mutationsOf(p.command) {
+	for _, m := range p.command.Mutations() {
 		doc := m.GetPutDocument()
 		for _, in := range doc.GetSnippets() {
 			if len(in.GetVector()) > 0 && !in.GetByEmbedder() {

@@ -25,7 +25,7 @@ func (o *Operation) record(cmd *command.Command, result *command.Result, err err
 	if o.Activity == nil || !unknown && !result.GetOutcome().Applied() {
 		return
 	}
-	mutations := mutationsOf(cmd)
+	mutations := cmd.Mutations()
 	if result.GetReplayed() && o.Found != nil { // the result is an earlier request's, which Found doesn't describe
 		o.Found = nil
 	}

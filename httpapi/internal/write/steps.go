@@ -51,7 +51,7 @@ func isTooCostly(err error) bool {
 
 // proposeInSteps proposes a command, and divides it if it may and must. The result is that of the whole.
 func (o *Operation) proposeInSteps(ctx context.Context, p *Proposal) (*command.Result, error) {
-	w := o.origin(len(mutationsOf(p.command)))
+	w := o.origin(len(p.command.Mutations()))
 	if o.CountAsOne {
 		w.Operations = 1
 	}
