@@ -161,7 +161,10 @@ func (w *joinWatch) poll(ctx context.Context, hurry bool) joinView {
 func (w *joinWatch) view(own string, others map[string]string) joinView {
 	var v joinView
 	for url, member := range others {
-		if id := w.responses[url]; id.NodeID == member && id.ClusterID != "" && id.ClusterID != own {
+		id := w.responses[url]
+		// A cluster that was recovered from this one may have the only current data, unless it has lost to this one.
+		isSuccessor := contract.Lineage(id.Lineage).Replaces(own) && !w.fencing.lineage().Replaces(id.ClusterID)
+		if id.NodeID == member && id.ClusterID != "" && id.ClusterID != own && !isSuccessor {
 			v.strays = append(v.strays, fmt.Sprintf("%s at %s", member, url))
 		}
 	}

@@ -146,3 +146,25 @@ func TestAMemberWithAClusterOfItsOwnIsNoticed(t *testing.T) {
 		})
 	}
 }
+
+// The recovered node has the only current data, so an old member must not advise to move its directory away.
+func TestAnOldMemberDoesNotTakeTheRecoveredNodeForAStray(t *testing.T) {
+	c := newTestCluster(t)
+	c.three()
+	c.recorded()
+	for _, n := range c.running() {
+		c.stop(n.id)
+	}
+	c.recover("n1")
+	c.startOfThree("n1")
+	old := c.start("n3", 3, "n1", "n2", "n3")
+	eventually(t, "it has asked the recovered node", func() error {
+		if old.fencing.challenged() == nil || old.fencing.joinVerdict.Load() == nil {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+	if text := strings.Join(old.LocalStatus().Errors, "; "); strings.Contains(text, "n1 at ") {
+		t.Errorf("its status says: %s", text)
+	}
+}
