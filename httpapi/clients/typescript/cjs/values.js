@@ -26,6 +26,8 @@ function jsonOf(value, path, { filter = false } = {}, depth = 0) {
     const kind = (0, exports.kindOf)(value);
     if (kind === "Date" && Number.isNaN(value.getTime()))
         throw refusal("an invalid Date");
+    if (kind === "Temporal.ZonedDateTime")
+        return value.toString({ timeZoneName: "never", calendarName: "never" });
     if (typeof value.toJSON === "function")
         return nested(value.toJSON(), "");
     if (kind === "Set" || kind.endsWith("Array"))

@@ -29,6 +29,8 @@ export function jsonOf(value, path, { filter = false } = {}, depth = 0) {
 
   const kind = kindOf(value);
   if (kind === "Date" && Number.isNaN(value.getTime())) throw refusal("an invalid Date");
+  // Its toJSON appends the zone's name, and the nodes would compare that as a text instead of a time.
+  if (kind === "Temporal.ZonedDateTime") return value.toString({ timeZoneName: "never", calendarName: "never" });
   if (typeof value.toJSON === "function") return nested(value.toJSON(), "");
   if (kind === "Set" || kind.endsWith("Array")) return Array.from(value, (item, i) => nested(item, `[${i}]`));
   if (["Number", "String", "Boolean"].includes(kind)) return nested(value.valueOf(), "");

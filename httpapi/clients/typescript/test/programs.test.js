@@ -23,6 +23,11 @@ test("values are stored as expected, or refused with the name of their field", (
   }
 });
 
+test("a zoned time is stored in RFC 3339, which filters compare as a time", () => {
+  const zoned = Temporal.ZonedDateTime.from("2026-05-08T08:00:00+09:00[Asia/Tokyo][u-ca=japanese]");
+  assert.deepEqual(jsonOf({ at: zoned }, "metadata"), { at: "2026-05-08T08:00:00+09:00" });
+});
+
 test("what is no id, owner, text or vector is not sent", async () => {
   const db = new Snipdb({ endpoints: "n1", fetch: () => assert.fail("a request was sent") });
   const notes = db.collection("notes");
