@@ -116,8 +116,13 @@ func TestALaggingNodeGivesARecreatedCollectionTheDefaultEmbedder(t *testing.T) {
 			n.want(t, 201, nil, "PUT", notes, `{"embedder":"","ids":"per_owner"}`)
 			deletion := &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}}
 			n.lagBehind(&command.Mutation{Op: deletion})
+			charged := 0
+			n.onWrite = func(w contract.Write) { charged += w.Operations }
 			if a := n.do(t, write.method, notes+write.path, write.body, "Idempotency-Key", "k"); a.status >= 300 {
 				t.Fatalf("%d %s", a.status, a.body)
+			}
+			if charged != 1 {
+				t.Errorf("the rate limits count %d writes", charged)
 			}
 			v := n.view()
 			defer v.Close()
@@ -135,5 +140,28 @@ func TestALaggingNodeAddsNoEmbedderToAnExistingCollection(t *testing.T) {
 	n.want(t, 200, &got, "PUT", notes, `{"metric":"dot"}`)
 	if got.Embedder != "" || got.Dimension != 0 || got.Metric != "dot" {
 		t.Errorf("the collection is %+v", got)
+	}
+}
+
+func TestABatchThatReplacesItsCollectionIsProposedOnce(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+	n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
+	proposals := 0
+	n.onWrite = func(contract.Write) { proposals++ }
+	n.want(t, 200, nil, "POST", notes+"/batch",
+		`{"operations":[{"op":"delete_collection"},{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`)
+	if proposals != 1 {
+		t.Errorf("%d proposals", proposals)
+	}
+}
+
+func TestABatchThatRecreatesItsCollectionGivesItTheDefaultEmbedder(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+	n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
+	n.want(t, 200, nil, "POST", notes+"/batch", `{"operations":[{"op":"delete_collection"},{"op":"put_collection"}]}`)
+	v := n.view()
+	defer v.Close()
+	if got, err := v.Collection("notes"); got == nil || got.Embedder != "e" {
+		t.Errorf("the collection is %+v, %v", got, err)
 	}
 }

@@ -1,7 +1,6 @@
 package shards
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -11,12 +10,7 @@ import (
 
 func TestARouterAsksForBriefResultsOnceAllShardsKnowThem(t *testing.T) {
 	n := startNodes(t, Default, "s2")[0]
-	eventually(t, "the catalog has the level", func() error {
-		if n.shards.catalog.current().GetLevel() < command.BriefResultsLevel {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	n.awaitCommonLevel(command.BriefResultsLevel)
 	doc := put(n.idIn("s2"), "text", "")
 	doc.GetPutDocument().Metadata = []byte(`{"note":"` + strings.Repeat("x", 2000) + `"}`)
 	n.propose(doc)

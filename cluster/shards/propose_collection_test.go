@@ -1,8 +1,10 @@
 package shards
 
 import (
+	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -22,18 +24,23 @@ func (n *node) putAssuming(exists bool, ids ...string) *command.Result {
 	return r
 }
 
+func (n *node) awaitCommonLevel(level uint32) {
+	n.tb.Helper()
+	eventually(n.tb, "the catalog has the level", func() error {
+		if n.shards.writes.commonLevel() < level {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
 func TestAPutThatAssumesItsCollectionDoesNotCreateIt(t *testing.T) {
 	t.Parallel()
 	for name, shards := range map[string][]string{"in one shard": {"b"}, "across shards": {"b", Default}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := startNodes(t, Default, "b")[1]
-			eventually(t, "the catalog has the level", func() error {
-				if n.shards.writes.commonLevel() < command.AssumedCollectionLevel {
-					return errors.New("not yet")
-				}
-				return nil
-			})
+			n.awaitCommonLevel(command.AssumedCollectionLevel)
 			ids := convert(shards, n.idIn)
 			if r := n.putAssuming(true, ids...); r.GetOutcome() != command.Outcome_COLLECTION_GONE {
 				t.Fatalf("the result is %v", r)
@@ -42,6 +49,32 @@ func TestAPutThatAssumesItsCollectionDoesNotCreateIt(t *testing.T) {
 				t.Errorf("the retry under the same key gets %v", r)
 			}
 		})
+	}
+}
+
+// The router still sees the collection, so it begins with the id index entry for the owner's new document.
+func TestAnIDEntryDoesNotRecreateAnAssumedCollection(t *testing.T) {
+	t.Parallel()
+	all := startNodes(t, Default, "b")
+	first, b := all[0], all[1]
+	b.awaitCommonLevel(command.AssumedCollectionLevel)
+	// Only b has the collection, as if the deletion hadn't reached this node yet.
+	_, err := b.apply(&command.Command{
+		ProposedMs: 1, Op: &command.Command_Mutation{Mutation: implicitCollection("c", 0)},
+	})
+	must(t, err)
+
+	m := put(b.idIn(Default), "text", b.ownersIn("b", 1)[0])
+	m.AssumesCollection = true
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	p, err := b.shards.writes.newPlan(ctx, &command.Command{Op: &command.Command_Mutation{Mutation: m}})
+	must(t, err)
+	must(t, b.shards.writes.prewriteIDEntry(ctx, contract.Write{}, p))
+	v := first.view(contract.Linearizable)
+	defer v.Close()
+	if coll, err := v.Collection("c"); coll != nil || err != nil {
+		t.Errorf("the collection is %v, %v", coll, err)
 	}
 }
 

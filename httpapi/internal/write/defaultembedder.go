@@ -25,24 +25,25 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 		// came first, the collection would have global ids.
 		return nil
 	}
-	for _, m := range mutations {
-		if put := m.GetPutCollection(); put != nil && takesDefaultEmbedder(m) {
+	for i, m := range mutations {
+		put := m.GetPutCollection()
+		if put == nil || !takesDefaultEmbedder(m) {
+			continue
+		}
+		if followsDeletion := i > 0 && mutations[i-1].GetDeleteCollection() != nil; !followsDeletion {
 			// The local state won't do: if it lacked a collection that exists, the put would change its embedder.
 			coll, err := o.w.collectionAt(ctx, p, contract.Consistency{Level: contract.Linearizable})
-			if err == nil && coll == nil {
-				o.w.setDefaultEmbedder(put)
+			if err != nil || coll != nil {
+				return err
 			}
-			return err
 		}
-	}
-	coll, err := o.w.localCollection(ctx, p)
-	if err != nil {
-		return err
-	}
-	// If the collection has been deleted since, the state machine answers COLLECTION_GONE.
-	p.command.AssumeCollection(coll != nil)
-	if coll != nil {
+		o.w.setDefaultEmbedder(put)
 		return nil
+	}
+	// The local state may still have a collection that was deleted. The state machine then answers COLLECTION_GONE.
+	p.command.AssumeCollection(true)
+	if coll, err := o.w.localCollection(ctx, p); err != nil || coll != nil {
+		return err
 	}
 	return o.createCollection(ctx, p, contract.Consistency{Level: contract.Local})
 }

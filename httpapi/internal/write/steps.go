@@ -50,11 +50,7 @@ func isTooCostly(err error) bool {
 }
 
 // proposeInSteps proposes a command, and divides it if it may and must. The result is that of the whole.
-func (o *Operation) proposeInSteps(ctx context.Context, p *Proposal) (*command.Result, error) {
-	w := o.origin(len(p.command.Mutations()))
-	if o.CountAsOne {
-		w.Operations = 1
-	}
+func (o *Operation) proposeInSteps(ctx context.Context, w contract.Write, p *Proposal) (*command.Result, error) {
 	w.Divisible = o.dividesEarly(p)
 	result, err := o.proposeUntilCounted(ctx, w, p.command)
 	if !changesMany(p.command) || !isTooCostly(err) {
