@@ -47,7 +47,7 @@ CROSS := $(if $(ARCH),$(filter-out $(shell go env GOHOSTARCH),$(ARCH)))
 # upgrade from it, and its golden files must not change. An unchanged checkout of a tag is itself that release, so its
 # own tags don't count.
 OWN_TAGS      = $(shell git diff --quiet HEAD 2>/dev/null && git tag --points-at HEAD)
-LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 $(addprefix --exclude=,$(OWN_TAGS)) 2>/dev/null),307f70b)
+LAST_RELEASE ?= $(or $(shell git describe --tags --abbrev=0 $(addprefix --exclude=,$(OWN_TAGS)) 2>/dev/null),9011f32)
 
 # In the gate all seeds are fixed, so that a failure is due to the change. This is the seed of the property tests; the
 # other tests have a constant default. `make chaos`, `soak`, `crash-matrix` and `power-cut` pick a random SEED.
