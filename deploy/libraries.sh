@@ -28,7 +28,7 @@ compiler() { ${CXX:-g++} "$@"; }
 compiler_lacks() { [ "$(compiler -print-file-name="$1" 2>/dev/null)" = "$1" ]; }
 
 # are_installed succeeds if the compiler finds the right libraries without this script's help, from Debian 12's packages
-# or from the user's own installation. The version matters: grocksdb v1.7.14 is written against RocksDB 7.8, and other
+# or from the user's own installation. The version matters: grocksdb v1.7.15 is written against RocksDB 7.8, and other
 # major versions have a different C API. Nodes also send each other RocksDB's files, so all nodes should have the same
 # version.
 are_installed() {
