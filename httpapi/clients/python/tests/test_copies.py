@@ -5,7 +5,6 @@ import pickle
 from copy import deepcopy
 from dataclasses import asdict, make_dataclass, replace
 from datetime import UTC, datetime
-from inspect import signature
 from typing import Any
 from uuid import uuid4
 
@@ -70,7 +69,6 @@ def test_older_pickles_load(monkeypatch: pytest.MonkeyPatch, protocol: int) -> N
     doc = snipdb.Document("n1", ["text"], original_times=TIMES)
     saved = pickle.dumps(doc, protocol)
     assert pickle.loads(saved).original_times == TIMES  # noqa: S301
-    assert snipdb.Document.__new__(snipdb.Document, TIMES).original_times == TIMES  # what a pickle of 307f70b calls
 
     fields = {name: value for name, value in asdict(doc).items() if name != "original_times"}
     older = make_dataclass("Document", fields, slots=True)
@@ -80,10 +78,6 @@ def test_older_pickles_load(monkeypatch: pytest.MonkeyPatch, protocol: int) -> N
         saved_by_older = pickle.dumps(older(**fields), protocol)
     assert pickle.loads(saved_by_older) == doc  # noqa: S301
     assert pickle.loads(saved_by_older).original_times is None  # noqa: S301
-
-
-def test_the_constructor_shows_its_parameters() -> None:
-    assert [*signature(snipdb.Document).parameters][:2] == ["id", "texts"]
 
 
 def test_recall_lists_copies_by_their_times(source: Any) -> None:

@@ -1,99 +1,64 @@
-"""The fields of the results, which programs convert with asdict and astuple, and keep in pickles."""
+"""The fields of the results, which programs convert with asdict, pydantic and pandas, and keep in pickles."""
 
 import json
 import pickle
+import zlib
 from base64 import b64decode
-from dataclasses import astuple, field, fields, is_dataclass, make_dataclass
+from dataclasses import asdict, fields, is_dataclass, replace
+from datetime import UTC, datetime
 from typing import Any
 
 import httpx
+import pandas as pd  # type: ignore[import-untyped]
 import pytest
+from pydantic import TypeAdapter
 
 import snipdb
 from snipdb._http import Connections
 
-# Don't add a dataclass field to a released class, because that changes the results of asdict and astuple. Add a plain
-# attribute instead, as Hit does for its timestamps.
-RELEASED = {
-    "Boost": "name factor points",
-    "Change": "id owner deleted document cursor reset",
-    "CollectionInfo": (
-        "name embedder analyzer metric dimension approximate alpha rerank documents snippets embedded embedding "
-        "indexing created_at updated_at ids quota suggest_approximate"
-    ),
-    "Correction": "typed searched",
-    "Document": (
-        "id texts title metadata owner vectors embedded revision created_at updated_at expires_at original_times"
-    ),
-    "Evidence": "rank score points words",
-    "Explanation": "text vector boosts",
-    "Fact": (
-        "id text title metadata owner index snippet_count created_at updated_at expires_at relevance matched_id "
-        "replaced_by current_id saved_at"
-    ),
-    "FileResult": "documents snippets ids notes stale deleted",
-    "FolderResult": "files skipped",
-    "Forgotten": "forgotten former_versions kept not_found notes",
-    "Hit": (
-        "id text score index title metadata owner revision similarity text_score title_matched highlights vector "
-        "relevance"
-    ),
-    "Neighbor": "text index page slide",
-    "OperationResult": "id revision",
-    "Owner": "type id",
-    "Page": "documents next_cursor",
-    "Remembered": "id status owner expires_at replaced inherited lost similar notes",
-    "ReturningFact": "id text",
-    "Usage": "owner documents bytes",
-}
+RESULTS = [getattr(snipdb, name) for name in snipdb.__all__ if is_dataclass(getattr(snipdb, name))]
+
+# A Hit, a Fact, a Remembered and a FolderResult, as pickled by 9011f32.
+RELEASED_RESULTS = """
+eJxtU89r1EAU3h/JJptu1aOKV6FCraAHPQgehCoszKH3EibJ276hs5NlMtmuQkEPVgpz2+df4H/nyT/BN8lWWmjCkHnz5v343vflW/zr93jQPad04GeNUauq
+OMor6ST58WflaEsvvtMlO0eqIj/k48jBxvG2IB83ZW2BPn342yfxsTIVbGg+9LFTTgP5Afl0CU52KS85pL4wYEn41MJaNao24XbWqKXS0ir3hV1ZqJD3uYXf
+7zLlS+lKhIqufYbqDDUv19Ap+ckaSleHlFMLGtbSlNzSYPf4rLQgHVS55KZTbgOcWsLt7ZY+Zsmf4WgcxRxA+NSn4fxrbYKPzWkwK9CMYEvzQXh/0gn94HXF
+y2ftqropgc/uJnve34DNSllowg3ho5U8C8jiRqsqbCYFLALYU8KhTwUwtoIRbXnswzJUHAlHgQYfacVdzcdNIX0sF45HyUFv54mfWbDSnP8fW8IltVSGRFv4
+/RtmF7LkqfnomL89t4LJxQkmmOIUZ7iPD/AhPhK4x7R0YStweVm3xtF8hE/uxYcH9x8fCnzMdO6oy1lBwu9Z4L5KNouO67K1FozrnWkj1/0cBb4UeCTwFcN7
+fYBvbg2B4Qb8+I7J37tQWucWXGvNzSTSNdhCMmd03V5Rge99dgJLWBZgWT93QPtJ46RreSLJTiYUsB928uzbDBKbKoPA4mSr46BuXNgkO9WGK7GpHXR6zHbt
+KHMWzAhr1pjsOhn62XGtK7An0LT61s8VL5Tm6C7neRh5VyhhzUEoOo/aAo7+AWz9W4c=
+"""
 
 
-@pytest.mark.parametrize("name", snipdb.__all__)
-def test_fields_are_as_released(name: str) -> None:
-    cls = getattr(snipdb, name)
-    names = [field.name for field in fields(cls)] if is_dataclass(cls) else getattr(cls, "_fields", ())
-    assert " ".join(names) == RELEASED.get(name, "")
+def test_released_results_load() -> None:
+    results = pickle.loads(zlib.decompress(b64decode(RELEASED_RESULTS)))  # noqa: S301
+    hit, fact, remembered, folder = map(asdict, results)
+    for found in (hit, fact):
+        assert (found["line"], found["created_at"]) == (7, datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC))
+        assert found["before"] == [{"text": "c", "index": 0, "page": 2, "slide": None, "line": 3}]
+    assert (remembered["returning"], folder["deleted"], folder["unchanged"]) == (["home"], 4, 0)
+    assert pickle.loads(pickle.dumps(results)) == results  # noqa: S301
 
 
-@pytest.mark.parametrize("lacking", [None, "saved_at"], ids=["a51f90c", "83f7802"])
-def test_a_released_fact_loads(monkeypatch: pytest.MonkeyPatch, lacking: str | None) -> None:
-    names = [name for name in RELEASED["Fact"].split() if name != lacking]
-    released = make_dataclass("Fact", names, slots=True)
-    released.__module__ = snipdb.Fact.__module__
-    with monkeypatch.context() as patch:
-        patch.setattr(f"{released.__module__}.Fact", released)
-        saved = pickle.dumps(released(*names))
-    assert [*astuple(pickle.loads(saved))] == ([*names, None] if lacking else names)  # noqa: S301
+@pytest.mark.parametrize("cls", RESULTS)
+def test_a_result_has_only_fields(cls: Any) -> None:
+    values = {field.name: field.name for field in fields(cls)}
+    result = cls(**values)
+    assert result.to_dict() == asdict(result) == values
+    attributes = {name for name in dir(result) if not name.startswith("_") and name != "to_dict"}
+    assert all(isinstance(getattr(cls, name), property) for name in attributes - values.keys())
 
 
-@pytest.mark.parametrize("name", ["Fact", "Hit"])
-def test_pickles_load_with_and_without_a_page(monkeypatch: pytest.MonkeyPatch, name: str) -> None:
-    names = RELEASED[name].split()
-    current = getattr(snipdb, name)(*names)
-    current.page = 9
-    new_pickle = pickle.dumps(current)
-    released = make_dataclass(name, names, slots=name == "Fact")
-    released.__module__ = current.__module__
-    with monkeypatch.context() as patch:
-        patch.setattr(f"{released.__module__}.{name}", released)
-        old_pickle = pickle.dumps(released(*names))
-    assert [pickle.loads(saved).page for saved in (old_pickle, new_pickle)] == [None, 9]  # noqa: S301
-
-
-def test_a_fact_keeps_its_neighbors_in_a_pickle() -> None:
-    values: list[Any] = RELEASED["Fact"].split()
-    fact: Any = snipdb.Fact(*values)
-    fact.after = [snipdb.Neighbor("next", 1, 2, None)]
-    assert pickle.loads(pickle.dumps(fact)).after == fact.after  # noqa: S301
-    released = snipdb.Fact.__new__(snipdb.Fact, (9, None))  # what a pickle without neighbors calls
-    assert (released.page, released.before, released.after) == (9, (), ())
-
-
-@pytest.mark.parametrize("name", RELEASED)
-def test_to_dict_has_every_field(name: str) -> None:
-    names = RELEASED[name].split()
-    result = getattr(snipdb, name)(**{name: name for name in names})
-    assert json.loads(json.dumps(result.to_dict())).items() >= {name: name for name in names}.items()
+@pytest.mark.parametrize(("call", "cls"), [("search", snipdb.Hit), ("recall", snipdb.Fact)])
+def test_libraries_keep_a_citation(notes: Any, call: str, cls: Any) -> None:
+    notes.put_file(b"# Travel\n\nBook trains.\n\n## Expenses\n\nKeep receipts.\n", name="a.md", owner=("user", "ana"))
+    [found] = getattr(notes, call)("receipts", neighbors=1)
+    assert (found.line, found.before[0].line) == (7, 3)
+    adapter = TypeAdapter(cls)  # as FastAPI sends a response
+    sent = adapter.dump_json(adapter.validate_python(found), warnings="error")
+    assert adapter.validate_json(sent) == found == replace(found)
+    [row] = pd.DataFrame([found]).to_dict("records")
+    assert (row["line"], row["before"][0]["line"], row["created_at"]) == (7, 3, found.created_at)
 
 
 @pytest.mark.parametrize(("call", "key"), [("search", "hits"), ("recall", "facts")])
@@ -121,17 +86,6 @@ def test_nested_results_become_json(notes: Any) -> None:
     assert notes.page().to_dict()["documents"][0]["owner"] == {"type": "user", "id": "ana"}
     folder = snipdb.FolderResult({"a.md": snipdb.FileResult(1, 2, ["a.md"], [])})
     assert folder.to_dict()["files"]["a.md"]["snippets"] == 2
-
-
-@pytest.mark.parametrize("name", ["Fact", "Hit"])
-def test_a_subclass_keeps_its_own_page(name: str) -> None:
-    """Programs written for older clients may define `page` in a subclass, and derive it from the text."""
-    values = RELEASED[name].split()
-    bases = (getattr(snipdb, name),)
-    with_field = make_dataclass("Cited", [("page", int, field(default=0))], bases=bases)
-    with_property = type("Cited", bases, {"page": property(lambda _: 9)})
-    for cited in (with_field(*values, page=9), with_property(*values)):
-        assert (cited.page, cited.slide) == (9, None)
 
 
 # Client("http://n1:8001").collection("notes", owner=("user", "ana")), as pickled by an earlier release.

@@ -1,7 +1,6 @@
 """Pages, orders, conditions on time, changes by filter, and documents that go to another owner."""
 
 import copy
-import json
 from dataclasses import asdict, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
@@ -94,14 +93,6 @@ def test_revisions_do_not_decide_on_the_owner(notes: Any) -> None:
     copies = [replace(doc, revision=0), replace(doc, updated_at=None)]
     ids = notes.for_owner(ANA).put_many(replace(one, id=str(n)) for n, one in enumerate(copies))
     assert [one.owner for one in notes.get(ids)] == [ANA, ANA]
-
-
-def test_the_fields_of_a_hit_are_json(notes: Any) -> None:
-    fill(notes, 1)
-    hit = notes.search("chat")[0]
-    assert json.loads(json.dumps(asdict(hit)))["text"] == "chat"
-    for one in (replace(hit, score=1), copy.deepcopy(hit)):
-        assert (one.created_at, one.updated_at) == (START, hit.updated_at)
 
 
 def test_a_write_by_filter_that_fails_halfway_says_so(notes: Any) -> None:

@@ -3,9 +3,9 @@ import sys
 from array import array
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import KW_ONLY, InitVar, dataclass, field, fields
+from dataclasses import KW_ONLY, dataclass, field, fields
 from datetime import datetime
-from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Self, TypedDict
+from typing import Any, Literal, NamedTuple, Self, TypedDict
 from uuid import UUID
 
 from ._results import Result, as_json, attributes_as_json
@@ -37,23 +37,8 @@ class ForcedOwner(Owner):
         return repr(Owner(*self))
 
 
-class _LoadsTimes:
-    """Loads the pickles of older clients, which have original_times as an argument of __new__, or not at all.
-
-    This is a base class, because a __new__ in Document would hide the constructor's signature.
-    """
-
-    __slots__ = ()
-
-    def __new__(cls, times: object = None, /, *_args: object, **_kwargs: object) -> Self:
-        doc = super().__new__(cls)
-        # Unpickling passes the times as the first argument. An ordinary Document(...) call passes the id there.
-        object.__setattr__(doc, "original_times", times if isinstance(times, dict) else None)
-        return doc
-
-
 @dataclass(slots=True)
-class Document(_LoadsTimes, Result):
+class Document(Result):
     id: str
     texts: list[str] = field(default_factory=list)
     """Each is searched, and has a vector, on its own."""
@@ -85,24 +70,21 @@ class Page(Result):
     """Where the next page begins, or None at the end."""
 
 
-class _NeighborFields(NamedTuple):
-    text: str
-    index: int  # type: ignore[assignment]  # named like Hit.index, although that hides tuple.index
-    page: int | None
-    slide: int | None
-
-
-class Neighbor(_NeighborFields):
+@dataclass(frozen=True)
+class Neighbor(Result):
     """A text near a hit, in the same document."""
 
-    line: int | None = None  # no field, because programs unpack the tuple
+    text: str
+    index: int
+    page: int | None = None
+    slide: int | None = None
+    line: int | None = None
 
-    def to_dict(self) -> dict[str, Any]:
-        """Return the fields and the line by name, ready for json.dumps."""
-        return {**self._asdict(), "line": self.line}
-
-    def __repr__(self) -> str:
-        return f"{super().__repr__()[:-1]}, line={self.line})"
+    def __new__(cls, *values: object, **_named: object) -> Self:
+        # In the last release this was a named tuple, whose pickles pass their values only to __new__.
+        neighbor = super().__new__(cls)
+        vars(neighbor).update(zip(("text", "index", "page", "slide"), values, strict=False))
+        return neighbor
 
 
 @dataclass(slots=True)
@@ -136,27 +118,7 @@ class Explanation(Result):
     boosts: list[Boost]
 
 
-# The timestamps of a Hit are plain attributes instead of dataclass fields, because programs pass
-# dataclasses.asdict(hit) to json.dumps, which refuses a datetime. Later additions aren't fields either, because
-# programs rely on the number of fields.
-if TYPE_CHECKING:
-    type _HitTime = datetime | None
-    type _HitNumber = int | None
-    type _HitNeighbors = Sequence[Neighbor]
-    type _HitScore = float | None
-    type _HitExplanation = Explanation | None
-else:
-    _HitTime = InitVar[datetime | None]
-    _HitNumber = InitVar[int | None]
-    _HitNeighbors = InitVar[Sequence[Neighbor]]
-    _HitScore = InitVar[float | None]
-    _HitExplanation = InitVar[Explanation | None]
-
-_HIT_TIMES = ("created_at", "updated_at", "expires_at")
-_HIT_ATTRIBUTES = (*_HIT_TIMES, "page", "slide", "before", "after", "line", "rerank_score", "explain")
-
-
-@dataclass(repr=False)
+@dataclass
 class Hit(Result):
     """A text that was found, with the rest of its document."""
 
@@ -180,36 +142,24 @@ class Hit(Result):
     vector: list[float] | None = field(repr=False)
     relevance: float = 0.0
     """From 0 to 1, with the same meaning in every search. `score` only orders the hits of one search."""
-    created_at: _HitTime = None
+    created_at: datetime | None = None
     """This and the next two timestamps belong to the hit's document."""
-    updated_at: _HitTime = None
-    expires_at: _HitTime = None
+    updated_at: datetime | None = None
+    expires_at: datetime | None = None
     _: KW_ONLY
-    page: _HitNumber = None
+    page: int | None = None
     """The page in an imported PDF file, counted from 1."""
-    slide: _HitNumber = None
+    slide: int | None = None
     """The slide in an imported presentation."""
-    before: _HitNeighbors = ()
+    before: list[Neighbor] = field(default_factory=list)
     """With neighbors=N: the texts before the hit and after it, in the document's order."""
-    after: _HitNeighbors = ()
-    line: _HitNumber = None
+    after: list[Neighbor] = field(default_factory=list)
+    line: int | None = None
     """The line of an imported file at which the text begins, counted from 1."""
-    rerank_score: _HitScore = None
+    rerank_score: float | None = None
     """The reranker's score, from 0 to 1, if the hit was reranked."""
-    explain: _HitExplanation = None
+    explain: Explanation | None = None
     """With explain=True: how the hit came by its score."""
-
-    def _extra_attributes(self) -> Iterable[str]:
-        return _HIT_ATTRIBUTES
-
-    def __post_init__(self, *attributes: Any) -> None:
-        names: Sequence[str] = _HIT_ATTRIBUTES
-        # There are fewer values than names if a subclass has redefined one, such as page, as a field of its own, or if
-        # the subclass passes only the timestamps.
-        if len(attributes) < len(names):
-            taken = {one.name for one in fields(self)}
-            names = [name for name in names if name not in taken]
-        vars(self).update(zip(names, attributes, strict=False))  # setattr would fail on a subclass's property
 
 
 class Correction(NamedTuple):
@@ -322,23 +272,19 @@ class FileResult(Result):
     """How many such documents were deleted. Those with ids of their own need sync=True."""
 
 
-@dataclass(repr=False)
+@dataclass
 class FolderResult(Result):
     """What put_folder has stored. The keys are paths below the folder."""
 
     files: dict[str, FileResult] = field(default_factory=dict)
     skipped: dict[str, str] = field(default_factory=dict)
     """Why a file or a folder was left out."""
-    # The counts are plain attributes, because a further field would change the results of asdict and astuple.
-    unchanged = 0
+    unchanged: int = 0
     """How many files sync=True didn't have to send."""
-    deleted = 0
+    deleted: int = 0
     """How many documents were deleted, of missing files and of earlier versions."""
-    held_back = 0
+    held_back: int = 0
     """How many documents of missing files only force=True deletes."""
-
-    def _extra_attributes(self) -> Iterable[str]:
-        return "unchanged", "deleted", "held_back"
 
     @property
     def documents(self) -> int:
@@ -580,12 +526,10 @@ def _explanation(raw: Mapping[str, Any]) -> Explanation:
 
 def neighbors_of(raw: Mapping[str, Any], side: Literal["before", "after"]) -> list[Neighbor]:
     """Return the neighbors on one side of a hit or a fact in a response."""
-    neighbors = []
-    for one in raw.get(side, ()):
-        neighbor = Neighbor(one["content"], one["index"], one.get("page"), one.get("slide"))
-        neighbor.line = one.get("line")
-        neighbors.append(neighbor)
-    return neighbors
+    return [
+        Neighbor(one["content"], one["index"], one.get("page"), one.get("slide"), one.get("line"))
+        for one in raw.get(side, ())
+    ]
 
 
 def hits(raw: Mapping[str, Any]) -> Hits:

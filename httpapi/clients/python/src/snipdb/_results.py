@@ -1,11 +1,7 @@
-"""Shows results completely, as JSON and as text.
-
-The dataclass fields of a released class never change, so later additions such as Hit.page are plain attributes. Those
-are missing from dataclasses.asdict and from the repr that a dataclass generates.
-"""
+"""Converts results to JSON, and loads their pickles."""
 
 from collections.abc import Iterable, Mapping
-from dataclasses import fields
+from dataclasses import MISSING, fields
 from typing import Any
 
 from ._values import json_value
@@ -16,21 +12,22 @@ class Result:
 
     __slots__ = ()
 
-    def _extra_attributes(self) -> Iterable[str]:
-        """Return the names of the attributes that aren't dataclass fields."""
-        return ()
-
     def to_dict(self) -> dict[str, Any]:
-        """Return all attributes, ready for json.dumps. A time is a text in RFC 3339, and an owner has type and id."""
+        """Return all fields, ready for json.dumps. A time is a text in RFC 3339, and an owner has type and id."""
         own: Any = self
-        return attributes_as_json(self, [*(field.name for field in fields(own)), *self._extra_attributes()])
+        return attributes_as_json(self, [field.name for field in fields(own)])
 
-    def __repr__(self) -> str:
+    def __setstate__(self, state: Any) -> None:
+        """Load a pickle. Fields that were added after the pickle was made get their defaults."""
+        attributes, slots = state if isinstance(state, tuple) else (state, {})
+        for name, value in {**(attributes or {}), **slots}.items():
+            # The last release has pickled Remembered.returning with an underscore.
+            object.__setattr__(self, "returning" if name == "_returning" else name, value)
         own: Any = self
-        hidden = {field.name for field in fields(own) if not field.repr}
-        names = dict.fromkeys([*(field.name for field in fields(own)), *self._extra_attributes()])
-        shown = (f"{name}={getattr(self, name)!r}" for name in names if name not in hidden)
-        return f"{type(self).__qualname__}({', '.join(shown)})"
+        for field in fields(own):
+            if not hasattr(self, field.name):
+                default = field.default if field.default_factory is MISSING else field.default_factory()
+                object.__setattr__(self, field.name, default)
 
 
 def attributes_as_json(result: object, names: Iterable[str]) -> dict[str, Any]:
@@ -38,11 +35,11 @@ def attributes_as_json(result: object, names: Iterable[str]) -> dict[str, Any]:
 
 
 def as_json(value: Any, name: str) -> Any:
-    """Like json_value, but nested results keep all their attributes, and named tuples their names."""
+    """Like json_value, but named tuples keep their names, also inside results."""
     if isinstance(value, Result):
         return value.to_dict()
     if isinstance(value, tuple) and hasattr(value, "_fields"):
-        return attributes_as_json(value, value.to_dict() if hasattr(value, "to_dict") else value._fields)
+        return attributes_as_json(value, value._fields)
     if isinstance(value, list | tuple):
         return [as_json(item, name) for item in value]
     if isinstance(value, Mapping) and any(isinstance(item, Result) for item in value.values()):
