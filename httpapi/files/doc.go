@@ -28,7 +28,7 @@
 //	unpack.go, encoding.go       decompressing and decoding a file
 //	kinds.go                     the list of formats, and their detection
 //	formats.go                   records from HTML, PDF, Word, PowerPoint, EPUB and Parquet
-//	text.go, frontmatter.go      plain text, and Markdown with its front matter
+//	text.go, frontmatter*.go     plain text, and Markdown with its front matter
 //	code.go, godoc.go            source code, and the documentation of Go packages
 //	mail.go, notebook.go         mail, and Jupyter notebooks
 //	json.go, exports.go          JSON, and the documents inside exports

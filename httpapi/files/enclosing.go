@@ -177,6 +177,13 @@ func (in *input) inheritNatively(rec *record, doc *wire.DocumentInput) error {
 	return in.addToMetadata(doc, members)
 }
 
+// isFlawedOwner reports whether a value has a type, as an owner of the HTTP API has, but isn't one.
+func (v value) isFlawedOwner() bool {
+	f, _ := jsonFields(v.json) // any other value than an object has no fields
+	_, hasType := f["type"]
+	return hasType && v.owner() == nil
+}
+
 // owner returns the owner that a value names in the form of the HTTP API, or nil.
 func (v value) owner() *wire.Owner {
 	if v.json.Kind() != '{' {

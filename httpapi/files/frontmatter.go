@@ -4,6 +4,8 @@ import (
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
+	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
@@ -44,6 +46,29 @@ func frontMatter(text string) *matter {
 	return nil
 }
 
+// unclosedMatter matches the beginning of front matter, in a text in which frontMatter has found none.
+var unclosedMatter = regexp.MustCompile(`\A(---[ \t]*\n[\w-]+:\s|\+\+\+[ \t]*\n[\w-]+ *=)`)
+
+// takeMatter divides a Markdown text into the fields of its front matter and its body. unread has the entries that
+// can't be read, each at its line, so that they can stay in the text.
+func (in *input) takeMatter(text string) (f fields, unread, body string, err error) {
+	m := frontMatter(text)
+	if m == nil && unclosedMatter.MatchString(text) {
+		return nil, "", "", fmt.Errorf("the front matter doesn't end; add a line %s after its last entry", text[:3])
+	}
+	if m == nil {
+		return nil, "", text, nil
+	}
+	f, err = m.fields()
+	if err != nil {
+		f, unread, err = in.readEntries(m)
+	}
+	if f["owner"].isFlawedOwner() {
+		err = errors.New("the owner in the front matter must have only a type and an id")
+	}
+	return f, unread, text[m.size:], err
+}
+
 var errLargeMatter = errors.New("the front matter is too large or too deeply nested for metadata")
 
 // maxMatterBrackets bounds the lists and objects of front matter, because the parsers have no limit on nesting.
@@ -54,7 +79,6 @@ func (m *matter) fields() (fields, error) {
 	for line := range strings.Lines(m.text) { // "- - - a" in YAML, and "a.a.a = 1" in TOML
 		nesting += max(strings.Count(line, "- ")+strings.Count(line, "? ")+strings.Count(line, ".")-limit.MaxDepth, 0)
 	}
-	// Front matter above 32 KiB stays in the text.
 	if len(m.text) > guessedMetadataBytes/2 || nesting > maxMatterBrackets {
 		return nil, errLargeMatter
 	}
@@ -76,6 +100,9 @@ func (m *matter) fields() (fields, error) {
 		if c.left < 0 {
 			return nil, errLargeMatter
 		}
+		if c.lacksAnchor {
+			return nil, errors.New("an alias has no anchor")
+		}
 		if values == nil {
 			return nil, errors.New("the front matter has only comments, which may be headings")
 		}
@@ -95,6 +122,8 @@ func (m *matter) fields() (fields, error) {
 type yamlConverter struct {
 	anchors map[string]ast.Node
 	left    int // bytes; negative if the result is too large
+	// lacksAnchor is set by a value such as *Important*, which YAML reads as an alias.
+	lacksAnchor bool
 }
 
 // value converts the node that is the value of key.
@@ -125,7 +154,9 @@ func (c *yamlConverter) value(node ast.Node, key string, depth int) any {
 		c.anchors[n.Name.GetToken().Value] = n.Value
 		return c.value(n.Value, key, depth+1)
 	case *ast.AliasNode:
-		return c.value(c.anchors[n.Value.GetToken().Value], key, depth+1)
+		anchored, ok := c.anchors[n.Value.GetToken().Value]
+		c.lacksAnchor = c.lacksAnchor || !ok
+		return c.value(anchored, key, depth+1)
 	case *ast.TagNode:
 		if n.Start.Value == "!!str" && n.Value != nil {
 			return n.Value.GetToken().Value

@@ -83,17 +83,12 @@ func readMarkdown(in *input, yield func(record) bool) error {
 		return limit.ErrTooMuchText
 	}
 	keepsLines := textenc.LineBreaks(text) == breaks // a picture may have taken several lines
-	f := fields{}
-	if matter := frontMatter(text); matter != nil {
-		// Front matter that can't be parsed stays in the text, so that nothing is lost.
-		if found, err := matter.fields(); err == nil {
-			f = found
-			text = text[matter.size:]
-		} else {
-			text = matter.text + "\n" + text[matter.size:]
-		}
+	f, unread, body, err := in.takeMatter(text)
+	if err != nil {
+		return err
 	}
-	rec := in.textRecord("markdown", cmp.Or(firstHeading(text), path.Base(in.path)), text, f)
+	text = unread + body
+	rec := in.textRecord("markdown", cmp.Or(firstHeading(body), path.Base(in.path)), text, f)
 	if keepsLines {
 		rec.firstLine = 1 + breaks - textenc.LineBreaks(text) // after the front matter
 	}
