@@ -72,7 +72,7 @@ func (f *requestFilter) admitEntries(rpc raft.RPC, a *raft.AppendEntriesRequest)
 	if len(a.Entries) == 0 {
 		return true
 	}
-	f.joinLogToSnapshot(a)
+	f.joinToSnapshot(a)
 	var bytes uint64
 	for _, e := range a.Entries {
 		bytes += raftlog.EntrySize(e)
@@ -86,45 +86,53 @@ func (f *requestFilter) admitEntries(rpc raft.RPC, a *raft.AppendEntriesRequest)
 	return false
 }
 
-// joinLogToSnapshot makes Raft accept a request that begins before this node's log.
+// joinToSnapshot removes the entries that this node's snapshot has replaced from a request.
 //
-// The leader repeats entries if it has missed the response to them: the request timed out, or this node crashed.
+// The leader repeats entries if it has missed the response to them, and a request that has timed out may still arrive.
 // Meanwhile a snapshot may have replaced those entries here, or the one before them. The library looks for them only in
-// the log (raft.go, appendEntries), and refuses. The leader then goes back entry by entry until its own log ends, and
-// sends a snapshot to a node that needs none.
+// the log (raft.go, appendEntries), which goes wrong in two ways:
 //
-// Everything in a snapshot is committed, and so is the same as in the leader's log. So Raft gets only the entries from
-// the start of its log on, without a previous entry. It still checks the leader's term, and removes entries that
-// conflict.
-func (f *requestFilter) joinLogToSnapshot(a *raft.AppendEntriesRequest) {
-	first, err := f.entries.FirstIndex()
-	if err != nil || first <= 1 || a.PrevLogEntry >= first {
-		return
+//   - If the request begins before the log, the library refuses it. The leader then goes back entry by entry until its
+//     own log ends, and sends a snapshot to a node that needs none.
+//   - If the request continues a log that ends before an installed snapshot, the library stores the entries again, and
+//     an old configuration among them rolls the membership back (hashicorp/raft #761).
+//
+// Everything in a snapshot is committed, and so is the same as in the leader's log. So Raft gets only the remaining
+// entries, without a previous entry. It still checks the leader's term, and removes entries that conflict.
+func (f *requestFilter) joinToSnapshot(a *raft.AppendEntriesRequest) {
+	// Unlike the state machine's index, Raft's includes the no-ops at the end of a snapshot.
+	f.joinAt(f.replica.raft.Load().AppliedIndex(), a)
+}
+
+// joinAt is joinToSnapshot for a node with that applied index.
+func (f *requestFilter) joinAt(applied uint64, a *raft.AppendEntriesRequest) {
+	first, _ := f.entries.FirstIndex() // an error of the log ends the process
+	beginsBeforeLog := first > 1 && a.PrevLogEntry < first
+	end := a.PrevLogEntry + uint64(len(a.Entries))
+	if !beginsBeforeLog && end > applied {
+		return // the usual request, for which the snapshots needn't be listed
 	}
 	newest, err := newestSnapshot(f.snapshots)
-	if err != nil || newest == nil || newest.Index+1 < first {
+	switch {
+	case err != nil, newest == nil:
 		return
-	}
-	if supersedes(newest, f.entries) {
-		return // the snapshot was installed, and the log is about to be deleted
-	}
-	if applied, _ := f.state.Applied(); applied < newest.Index {
-		return // the snapshot is not restored yet
-	}
-	if contradicts(a, newest) {
+	case contradicts(a, newest):
 		return // this node has diverged
-	}
-	rest := a.Entries
-	for len(rest) > 0 && rest[0].Index < first {
-		rest = rest[1:]
-	}
-	f.log.Info("the leader repeats entries from before the start of the log", "after", a.PrevLogEntry, "start", first)
-	a.PrevLogEntry, a.PrevLogTerm = 0, 0
-	a.Entries = rest
-	if len(rest) == 0 {
+	case end <= min(applied, newest.Index):
 		// This makes it a heartbeat. The request says nothing about this node's log, so it must commit none of it.
+		a.Entries = nil
 		a.LeaderCommitIndex = 0
+	case !beginsBeforeLog, newest.Index+1 < first:
+		return
+	case supersedes(newest, f.entries):
+		return // the snapshot was installed, and the log is about to be deleted
+	case applied < newest.Index:
+		return // the snapshot is not restored yet
+	default:
+		a.Entries = a.Entries[first-1-a.PrevLogEntry:]
 	}
+	f.log.Info("the leader repeats entries that a snapshot has replaced", "after", a.PrevLogEntry, "start", first)
+	a.PrevLogEntry, a.PrevLogTerm = 0, 0
 }
 
 // contradicts reports whether a request names another term than the snapshot for the snapshot's last entry.

@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"log/slog"
-	"net"
 	"reflect"
 	"testing"
 
@@ -40,19 +39,20 @@ func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 		{"within the log", 163, 2, 163, 170, 2, false, 3},
 		{"after the log's last entry", 163, 2, 163, 183, 2, false, 3},
 		{"beyond the log", 163, 2, 163, 190, 2, false, 3},
-		{"a trailing log", 170, 2, 170, 161, 2, true, 1},
+		{"a trailing log", 164, 2, 164, 162, 2, true, 2},
+		{"within a trailing log", 170, 2, 170, 165, 2, true, 0},
 		{"a trailing log, and another term at the snapshot", 164, 2, 164, 162, 1, false, 3},
-		{"a log that ends before the snapshot", 190, 2, 190, 161, 2, false, 3},
-		{"a log that conflicts with the snapshot", 170, 3, 170, 161, 2, false, 3},
+		{"after a log that ends before the snapshot", 190, 2, 190, 183, 2, true, 0},
+		{"the same before the snapshot is restored", 190, 2, 183, 183, 2, false, 3},
+		{"across the end of such a snapshot", 184, 2, 184, 183, 2, false, 3},
+		{"a log that conflicts with the snapshot", 164, 3, 164, 162, 3, false, 3},
 		{"a gap between the snapshot and the log", 160, 2, 170, 161, 2, false, 3},
 	} {
 		snaps := raft.NewInmemSnapshotStore()
 		sink, err := snaps.Create(raft.SnapshotVersionMax, c.snapshot, c.snapshotTerm, raft.Configuration{}, 1, nil)
 		must(t, err)
 		must(t, sink.Close())
-		sm := newMachine()
-		sm.s.Index, sm.s.Term = c.applied, 2
-		f := &requestFilter{state: sm, log: slog.New(slog.DiscardHandler), entries: logs, snapshots: snaps}
+		f := &requestFilter{log: slog.New(slog.DiscardHandler), entries: logs, snapshots: snaps}
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: c.prev, PrevLogTerm: c.prevTerm, LeaderCommitIndex: 180}
 		for i := range uint64(3) {
 			a.Entries = append(a.Entries, &raft.Log{Index: c.prev + 1 + i, Term: c.prevTerm})
@@ -63,9 +63,10 @@ func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 			want.Entries = a.Entries[3-c.wantLeft:]
 		}
 		if c.wantLeft == 0 {
+			want.Entries = nil
 			want.LeaderCommitIndex = 0
 		}
-		f.joinLogToSnapshot(a)
+		f.joinAt(c.applied, a)
 		if !reflect.DeepEqual(*a, want) {
 			t.Errorf("%s: Raft gets %+v, want %+v", c.name, *a, want)
 		}
@@ -99,26 +100,9 @@ func TestAFollowerAcceptsEntriesThatItsSnapshotHasReplaced(t *testing.T) {
 	last := c.write("d", "last")
 	follower.waitTitle(t, "last")
 
-	term := last.GetTerm()
-	server, _ := leader.replica.server(follower.id)
-	self, _ := leader.replica.server(leader.id)
-	unused, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	sender := newTransport(streams{Listener: unused, endpoint: leader.endpoint, nodeID: leader.id}, testTransport())
-	defer func() { _ = sender.Close() }()
+	sender := newSender(t, leader, follower)
 	for _, end := range []uint64{truncated, last.GetIndex()} {
-		request := &raft.AppendEntriesRequest{
-			RPCHeader:    timeoutNowRequest(leader.id, string(self.Address)).RPCHeader,
-			Term:         term,
-			PrevLogEntry: 5,
-			PrevLogTerm:  leader.replica.leaderEntry(term, 5).Term,
-		}
-		for index := request.PrevLogEntry + 1; index <= end; index++ {
-			request.Entries = append(request.Entries, leader.replica.leaderEntry(term, index))
-		}
-		var response raft.AppendEntriesResponse
-		must(t, sender.NetworkTransport.AppendEntries(server.ID, server.Address, request, &response))
-		if !response.Success {
+		if !sender.append(sender.entries(5, end)) {
 			t.Errorf("the entries up to %d are refused", end)
 		}
 	}
@@ -126,7 +110,7 @@ func TestAFollowerAcceptsEntriesThatItsSnapshotHasReplaced(t *testing.T) {
 	follower.waitTitle(t, "after")
 }
 
-// If this test fails after an update of the library, joinLogToSnapshot may no longer be needed.
+// If this test fails after an update of the library, a part of joinToSnapshot may no longer be needed.
 func TestRaftIgnoresTheSnapshotWhenItChecksThePreviousEntry(t *testing.T) {
 	for _, term := range []uint64{2, 3} { // the same entries, and others
 		log := raft.NewInmemStore()

@@ -24,6 +24,8 @@ type inbox struct {
 	requests chan raft.RPC
 	// admit returns false if it has answered a request that is not for Raft.
 	admit func(raft.RPC) bool
+	// joinToSnapshot is requestFilter.joinToSnapshot.
+	joinToSnapshot func(*raft.AppendEntriesRequest)
 	// commits has the newest commit index from the leader, until run takes it.
 	commits chan namedCommit
 	// install is the snapshot that Raft is installing, or nil.
@@ -139,6 +141,9 @@ func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
 	if isAppend && a.Term >= b.last.request.Term {
 		b.heard = time.Now()
 		b.silence.heard(a.Term)
+		if isHeartbeat(a) {
+			b.silence.noteHeartbeat(a.Term, b.heard)
+		}
 	}
 	if isAppend && len(a.Entries) > 0 {
 		// A new append means that the sender of the delayed one has given up, or is no longer the leader.
@@ -165,7 +170,6 @@ func (b *inbox) pass(ctx context.Context, rpc raft.RPC) {
 	if !b.admit(rpc) {
 		return
 	}
-	var snapshot *install
 	switch request := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		b.last.pass(request)
@@ -179,12 +183,10 @@ func (b *inbox) pass(ctx context.Context, rpc raft.RPC) {
 			b.quiet.Reset(askCommitAfter)
 		}
 	case *raft.InstallSnapshotRequest:
-		snapshot = newInstall(&rpc, request)
-		if b.installBegins != nil {
-			b.installBegins()
-		}
+		b.receiveSnapshot(ctx, rpc, request)
+		return
 	}
-	b.send(ctx, rpc, snapshot)
+	b.send(ctx, rpc)
 }
 
 // withholdsCommit reports whether more entries are committed than Raft was told.
@@ -199,19 +201,18 @@ func (b *inbox) grantCommit(ctx context.Context) {
 		return
 	}
 	b.granted = request.LeaderCommitIndex
-	b.send(ctx, raft.RPC{Command: &request, RespChan: make(chan raft.RPCResponse, 1)}, nil) // nobody needs the response
+	b.send(ctx, raft.RPC{Command: &request, RespChan: make(chan raft.RPCResponse, 1)}) // nobody needs the response
 }
 
-// send waits until Raft takes a request. snapshot is the install that the request begins, or nil.
-func (b *inbox) send(ctx context.Context, rpc raft.RPC, snapshot *install) {
+// send waits until Raft takes a request.
+func (b *inbox) send(ctx context.Context, rpc raft.RPC) {
 	// The leader's heartbeats queue up behind its earlier request. A candidate's request must not end a silence.
-	if _, isAppend := rpc.Command.(*raft.AppendEntriesRequest); isAppend || snapshot != nil {
+	if _, isAppend := rpc.Command.(*raft.AppendEntriesRequest); isAppend {
 		b.silence.setDeaf(true)
 		defer b.silence.setDeaf(false)
 	}
 	select {
 	case b.requests <- rpc:
-		b.install.Store(snapshot) // Raft handles one request at a time, so an earlier install has ended
 	case <-ctx.Done():
 	}
 }

@@ -30,6 +30,9 @@ func (t *transport) InstallSnapshot(
 	id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader,
 ) error {
+	if err := t.checkTerm(args.Term); err != nil {
+		return err
+	}
 	ctx, cut := context.WithCancelCause(t.ctx)
 	link := &installLink{StreamLayer: t.streams, ctx: ctx, timeout: t.o.Timeout, closed: make(chan struct{})}
 	sender := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -116,21 +119,60 @@ func (l *installLink) Close() error {
 type install struct {
 	countingReader
 	size int64
-	// broken is true if the connection was lost.
-	broken atomic.Bool
 }
 
-func newInstall(rpc *raft.RPC, request *raft.InstallSnapshotRequest) *install {
-	i := &install{size: request.Size}
-	i.Reader = rpc.Reader
-	rpc.Reader = i
-	return i
+// receiveSnapshot has Raft install a leader's snapshot, unless this node already has the snapshot's last entry.
+//
+// A leader sends such a needless snapshot if it has missed the response to an append. The library would install it,
+// keep the later entries of the log, and forget the membership changes among them (hashicorp/raft #760). So Raft first
+// gets an append without entries, whose consistency check shows whether the log contains the snapshot's last entry.
+// That append also makes a candidate step down. The library's install doesn't, and the candidate would count its votes
+// against the former membership (#782, #784).
+//
+// receiveSnapshot returns only after Raft has responded, so that requestFilter judges the next request by the state
+// after the install.
+func (b *inbox) receiveSnapshot(ctx context.Context, rpc raft.RPC, request *raft.InstallSnapshotRequest) {
+	b.silence.setDeaf(true)
+	defer b.silence.setDeaf(false)
+	probe := &raft.AppendEntriesRequest{
+		RPCHeader:    request.RPCHeader,
+		Term:         request.Term,
+		PrevLogEntry: request.LastLogIndex,
+		PrevLogTerm:  request.LastLogTerm,
+	}
+	b.joinToSnapshot(probe)
+	if checked, _ := b.call(ctx, probe, nil).Response.(*raft.AppendEntriesResponse); checked != nil && checked.Success {
+		// The leader reads the response only after it has sent the whole snapshot. Its heartbeats must pass meanwhile.
+		go func() {
+			_, err := io.Copy(io.Discard, rpc.Reader)
+			rpc.Respond(&raft.InstallSnapshotResponse{Term: checked.Term, Success: true}, err)
+		}()
+		return
+	}
+
+	snapshot := &install{size: request.Size}
+	snapshot.Reader = rpc.Reader
+	b.install.Store(snapshot)
+	defer b.install.Store(nil)
+	if b.installBegins != nil {
+		b.installBegins()
+	}
+	rpc.RespChan <- b.call(ctx, request, snapshot)
 }
 
-func (i *install) Read(p []byte) (int, error) {
-	n, err := i.countingReader.Read(p)
-	i.broken.Store(err != nil && i.count.Load() < i.size)
-	return n, err
+// call gives Raft a request and waits for the response. data is the content of a snapshot, or nil.
+func (b *inbox) call(ctx context.Context, request any, data io.Reader) raft.RPCResponse {
+	responses := make(chan raft.RPCResponse, 1)
+	select {
+	case b.requests <- raft.RPC{Command: request, Reader: data, RespChan: responses}:
+	case <-ctx.Done():
+	}
+	select {
+	case response := <-responses:
+		return response
+	case <-ctx.Done():
+		return raft.RPCResponse{Error: raft.ErrRaftShutdown}
+	}
 }
 
 // install returns the progress of the snapshot that this node is receiving, or nil if there is none.
@@ -140,7 +182,7 @@ func (r *replica) install() *status.Install {
 		return nil
 	}
 	i := b.install.Load()
-	if i == nil || i.broken.Load() {
+	if i == nil {
 		return nil
 	}
 	return &status.Install{ReceivedBytes: uint64(i.count.Load()), Bytes: uint64(i.size)}

@@ -6,6 +6,10 @@ import (
 	"time"
 )
 
+// Each heartbeat shrinks the longest recorded gap by 1/gapDecay. With the default timeout, that halves a long gap in 40
+// seconds.
+const gapDecay = 256
+
 // leaderSilence measures for how long a follower has had no request from its leader, and holds its verdict that the
 // leader is lost.
 //
@@ -21,22 +25,43 @@ type leaderSilence struct {
 	hungUp   bool   // whether a connection was closed after the leader's last request
 	requests uint64 // counts the leader's requests
 	loss     *candidacy
+
+	// heartbeatAt is when the last heartbeat arrived, and heartbeatTerm is its term.
+	heartbeatAt   time.Time
+	heartbeatTerm uint64
+	// longestGap is a decaying maximum of the gaps between heartbeats. It outlasts a term, because a slow link or a
+	// busy machine does.
+	longestGap time.Duration
 }
 
 // silenceReading is the state of a leaderSilence at one moment.
 type silenceReading struct {
-	length   time.Duration
-	hungUp   bool
-	requests uint64
+	length     time.Duration
+	longestGap time.Duration
+	hungUp     bool
+	requests   uint64
 }
 
 func (s *leaderSilence) read() silenceReading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.deaf {
-		return silenceReading{hungUp: s.hungUp, requests: s.requests}
+	reading := silenceReading{longestGap: s.longestGap, hungUp: s.hungUp, requests: s.requests}
+	if !s.deaf {
+		reading.length = time.Since(s.since)
 	}
-	return silenceReading{length: time.Since(s.since), hungUp: s.hungUp, requests: s.requests}
+	return reading
+}
+
+// noteHeartbeat measures the gap since the previous heartbeat. Other requests don't count, because they hide the gaps
+// only for as long as clients write.
+func (s *leaderSilence) noteHeartbeat(term uint64, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if term == s.heartbeatTerm { // the time between two leaders says nothing about either
+		s.longestGap = max(now.Sub(s.heartbeatAt), s.longestGap-s.longestGap/gapDecay)
+	}
+	s.heartbeatAt = now
+	s.heartbeatTerm = term
 }
 
 // heard notes a request from the leader of a term. A loss of an earlier term's leader stays on record.
