@@ -17,6 +17,9 @@ import (
 // successionPoll is how often a follower that has lost its leader asks the other voters.
 const successionPoll = 25 * time.Millisecond
 
+// busyPause is how long a busy machine may pause a healthy leader, whatever the heartbeat timeout is.
+const busyPause = 500 * time.Millisecond
+
 // succession starts an election as soon as a majority of the voters has lost the leader. The library takes about twice
 // as long as the leader's lease, even if the leader's process is gone: each follower checks its timer only every one
 // to two heartbeat timeouts, and refuses its vote until then.
@@ -69,7 +72,23 @@ func (c *candidacy) compare(other *candidacy) int {
 	)
 }
 
-// run watches the leader until the context ends. While the leader is well, it wakes about once in a lease.
+// leastSilence is the lower bound of silenceLimit. The library sends a heartbeat a tenth to a fifth of the heartbeat
+// timeout after the response to the previous one, so a near and healthy leader is never silent for a third of it.
+func (o Options) leastSilence() time.Duration {
+	return min(max(busyPause, o.HeartbeatTimeout/3), o.leaderLease())
+}
+
+// silenceLimit returns after how long a silence a follower has lost its leader.
+//
+// Distance, packet loss and a lack of CPU time lengthen the gaps between heartbeats, so the limit keeps the margin of
+// leastSilence over the longest gap that was measured. The lease is the upper bound, because a leader that hasn't
+// reached a majority for that long steps down anyway. Shortening the lease instead would depose a leader whose
+// followers merely respond late, as they do with slow disks.
+func (o Options) silenceLimit(longestGap time.Duration) time.Duration {
+	return min(max(o.leastSilence(), longestGap*5/3), o.leaderLease())
+}
+
+// run watches the leader until the context ends. While the leader is well, it wakes about twice a second.
 func (s *succession) run(ctx context.Context) {
 	for {
 		s.replica.waitIfAlone(ctx)
@@ -86,19 +105,18 @@ func (s *succession) run(ctx context.Context) {
 // look checks whether this node has lost its leader, and stands for election if it is the successor. It returns the
 // time until the next check.
 func (s *succession) look(ctx context.Context) (pause time.Duration) {
-	lease := s.o.leaderLease()
 	term := s.replica.term()
 	leader, at := s.replica.otherLeader()
 	if leader == "" || term == s.stoodIn || !s.replica.isVoter() {
-		return lease
+		return s.o.leastSilence()
 	}
 	silence := s.replica.silence.read()
-	// A leader that hasn't reached a majority for its lease steps down anyway. One whose port refuses connections has
-	// no process any more, so there is nothing to wait for.
-	if left := lease - silence.length; left > 0 && s.replica.silence.lossIn(term) == nil {
+	left := s.o.silenceLimit(silence.longestGap) - silence.length
+	if left > 0 && s.replica.silence.lossIn(term) == nil {
 		if !silence.hungUp {
-			return left
+			return min(left, s.o.leastSilence()) // the limit may fall meanwhile
 		}
+		// A leader whose port refuses connections has no process any more, so there is nothing to wait for.
 		if !s.refusesConnections(ctx, at, left) {
 			return successionPoll
 		}

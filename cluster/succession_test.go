@@ -267,6 +267,69 @@ func TestALeaderThatIsHeardAgainIsNotLost(t *testing.T) {
 	}
 }
 
+func TestTheSilenceLimitFollowsTheHeartbeats(t *testing.T) {
+	const ms = time.Millisecond
+	o := DefaultOptions()
+	s := &leaderSilence{}
+	now := time.Now()
+	for _, step := range []struct {
+		name       string
+		term       uint64
+		heartbeats int
+		gap, want  time.Duration
+	}{
+		{"a first heartbeat", 1, 1, 0, 500 * ms},
+		{"a near leader", 1, 10, 300 * ms, 500 * ms},
+		{"a lost packet", 1, 1, 540 * ms, 900 * ms},
+		{"a long pause", 1, 1, 3000 * ms, 1250 * ms},
+		{"three quiet minutes", 1, 800, 225 * ms, 500 * ms},
+		{"a new leader", 2, 1, 3000 * ms, 500 * ms},
+		{"that leader is far", 2, 10, 600 * ms, 1000 * ms},
+	} {
+		for range step.heartbeats {
+			now = now.Add(step.gap)
+			s.noteHeartbeat(step.term, now)
+		}
+		if got := o.silenceLimit(s.read().longestGap); got != step.want {
+			t.Errorf("after %s: the limit is %v, want %v", step.name, got, step.want)
+		}
+	}
+}
+
+// The lease and the library's timers are longer than the test, so only the silence limit can end the term.
+func TestASilentLeaderIsSucceededBeforeItsLeaseEnds(t *testing.T) {
+	c := withLongTimers(t)
+	old := c.leader()
+	old.waitForAddresses(t)
+	term := old.replica.term()
+	last := c.write("d", "x").GetIndex()
+	for _, id := range c.others(old.id) {
+		waitFor(t, id+" has the log", func() bool { return c.nodes[id].replica.raft.Load().LastIndex() >= last })
+	}
+	c.net.isolate(old.id, true)
+	waitFor(t, "a follower stands", func() bool {
+		for _, id := range c.others(old.id) {
+			if c.nodes[id].replica.term() > term {
+				return true
+			}
+			c.nodes[id].replica.silence.pretend(old.o.HeartbeatTimeout / 3)
+		}
+		return false
+	})
+	c.net.isolate(old.id, false) // or the cleanup would wait, as in TestFiveVotersElectOneSuccessor
+}
+
+// pretend sets the length of the silence, and wakes succession.
+func (s *leaderSilence) pretend(length time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.since = time.Now().Add(-length)
+	select {
+	case s.streamClosed <- struct{}{}:
+	default:
+	}
+}
+
 // An election on slow disks gets more time, and the next one doesn't inherit it.
 func TestASlowVoteLengthensOnlyItsOwnElection(t *testing.T) {
 	c := newTestCluster(t)
