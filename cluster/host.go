@@ -8,8 +8,8 @@ import (
 	"regexp"
 	"strconv"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/cluster/admission"
@@ -93,7 +93,7 @@ func NewHost(o HostOptions) (*Host, error) {
 		return nil, err
 	}
 	registerRaftMetrics(o.Registerer)
-	return &Host{o: o, port: port, process: uuid.NewString()}, nil
+	return &Host{o: o, port: port, process: uuid.New().String()}, nil
 }
 
 // Close closes the port. It may be called twice.

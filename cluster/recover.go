@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
@@ -116,7 +116,7 @@ func Recover(o RecoverOptions, p Parts) (err error) {
 	}
 	// In a new term, this node can't have voted yet, even if its votes are lost.
 	term = max(term, s.LastTerm, s.SnapshotTerm, s.AppliedTerm) + 1
-	cluster := cmp.Or(old.Recovering, uuid.NewString())
+	cluster := cmp.Or(old.Recovering, uuid.New().String())
 	if p.StateMachine.ClusterID() != cluster { // else an interrupted recovery has applied its entry already
 		err := replaceLostSnapshot(p, id, term, o.Logger)
 		if err != nil && !errors.Is(err, errUnknownVoters) { // the old voters don't matter here

@@ -5,8 +5,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )

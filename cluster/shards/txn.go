@@ -7,8 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
@@ -152,7 +152,7 @@ func (tx *transactions) coordinate(
 	ctx context.Context, w contract.Write, c *command.Command, mutations []*command.Mutation, shardOfOp []string,
 	clientOps []int, mayCommit func() bool, abandoned <-chan struct{},
 ) (*command.Result, error) {
-	t := &txn{id: uuid.NewString(), commitShard: shardOfOp[0], origin: participantOrigin(w)}
+	t := &txn{id: uuid.New().String(), commitShard: shardOfOp[0], origin: participantOrigin(w)}
 	tx.coordinating.Store(t.id, true) // before any shard hears of the transaction, or it could look like an orphan
 	commit := &command.Commit{
 		Id:          t.id,
@@ -267,7 +267,7 @@ func (tx *transactions) replayOnly(
 // dryRun returns the error with which a shard's leader would refuse to propose a Commit of a mutation, or nil. Nothing
 // is applied, because the transaction is aborted first.
 func (tx *transactions) dryRun(ctx context.Context, shard string, m *command.Mutation) error {
-	commit := &command.Commit{Id: uuid.NewString(), Operations: []*command.TxnOperation{{Mutation: m}}}
+	commit := &command.Commit{Id: uuid.New().String(), Operations: []*command.TxnOperation{{Mutation: m}}}
 	if _, err := tx.resolve(ctx, shard, commit.GetId()); err != nil {
 		return err
 	}

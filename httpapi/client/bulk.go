@@ -135,11 +135,7 @@ func (c *Client) NewBulkWriter(coll string, o BulkOptions) (*BulkWriter, error) 
 func (b *BulkWriter) Put(ctx context.Context, doc wire.DocumentInput) error {
 	if doc.ID == "" {
 		// If the node chose the id, a retry would create a second document.
-		id, err := newKey()
-		if err != nil {
-			return err
-		}
-		doc.ID = id
+		doc.ID = newKey()
 	}
 	line, err := encodeLine(doc)
 	if err != nil {

@@ -8,8 +8,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 )
@@ -73,7 +72,7 @@ func (a *agreement) own(self string) string {
 func (s *Search) claim(ctx context.Context, voters []Server) error {
 	cluster := s.agreement.own(s.o.Self.ID)
 	if cluster == "" {
-		cluster = uuid.NewString()
+		cluster = uuid.New().String()
 	}
 	if err := s.agreement.agree(s.o.Self.ID, cluster, claimTTL); err != nil {
 		return err

@@ -67,10 +67,7 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 	}
 	owner := &wire.Owner{Type: o.Scope.Type, ID: o.Scope.ID}
 	o.HasNewID = true
-	id, err := o.NewID(owner)
-	if err != nil {
-		return nil, err
-	}
+	id := o.NewID(owner)
 	if len(in.Content) == 0 {
 		return nil, apierr.Field("content", "is missing")
 	}

@@ -6,8 +6,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -36,12 +35,15 @@ func (id *pointID) UnmarshalJSON(raw []byte) error {
 			*id = pointID{text[:at], int(index)}
 			return nil
 		}
-	} else if u, err := uuid.Parse(text); err == nil {
+	} else if u, err := parseUUID(text); err == nil {
 		*id = pointID{document: u.String()}
 		return nil
 	}
 	return fmt.Errorf("%.80s is not a valid point ID, which is an unsigned integer or a UUID", raw)
 }
+
+// parseUUID also takes the prefix "urn:uuid:" in upper case, which uuid.Parse refuses.
+func parseUUID(text string) (uuid.UUID, error) { return uuid.Parse(strings.ToLower(text)) }
 
 // parseID parses an id in a URL, where it has no quotes.
 func parseID(text string) (id pointID, err error) {
@@ -74,7 +76,8 @@ func (id pointID) isUUID() bool {
 	if id.index != 0 || len(id.document) != canonicalLength {
 		return false
 	}
-	return uuid.Validate(id.document) == nil && id.document == strings.ToLower(id.document)
+	_, err := uuid.Parse(id.document)
+	return err == nil && id.document == strings.ToLower(id.document)
 }
 
 // String returns the id for an error about a collection of points.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/google/uuid"
-
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -262,5 +260,6 @@ func isTime(v jsontext.Value) bool {
 
 func isUUID(v jsontext.Value) bool {
 	text, _ := textOf(v)
-	return uuid.Validate(text) == nil
+	_, err := parseUUID(text)
+	return err == nil
 }

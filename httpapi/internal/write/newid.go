@@ -3,9 +3,7 @@ package write
 import (
 	"encoding/binary"
 	"encoding/hex"
-	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -15,7 +13,7 @@ import (
 // NewID generates the id of a new document. If the document has an owner, the id hashes to the owner's slot, so the
 // document needs no id index entry in another shard. Otherwise, with an idempotency key, the id hashes to the key's
 // slot, so that a retry reaches the shard that has stored the key.
-func (o *Operation) NewID(owner *wire.Owner) (string, error) {
+func (o *Operation) NewID(owner *wire.Owner) string {
 	routingKey := ""
 	switch key := o.Idempotency; {
 	case owner != nil:
@@ -27,13 +25,10 @@ func (o *Operation) NewID(owner *wire.Owner) (string, error) {
 }
 
 // newIDInSlot generates a UUIDv7 that hashes to the same slot as routingKey, or to any slot if routingKey is "".
-func newIDInSlot(collection, routingKey string) (string, error) {
-	id, err := uuid.NewV7()
-	if err != nil {
-		return "", fmt.Errorf("httpapi: make a document id: %w", err)
-	}
+func newIDInSlot(collection, routingKey string) string {
+	id := uuid.NewV7()
 	if routingKey == "" {
-		return id.String(), nil
+		return id.String()
 	}
 	slot := command.Slot(collection, routingKey)
 	// The last four bytes of a UUIDv7 are random. They are counted up until the id hashes to the slot, which takes 256
@@ -43,5 +38,5 @@ func newIDInSlot(collection, routingKey string) (string, error) {
 		binary.BigEndian.PutUint32(id[12:], binary.BigEndian.Uint32(id[12:])+1)
 		hex.Encode(hashed[len(hashed)-8:], id[12:])
 	}
-	return id.String(), nil
+	return id.String()
 }

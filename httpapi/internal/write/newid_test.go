@@ -3,8 +3,7 @@ package write
 import (
 	"fmt"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -15,11 +14,8 @@ func TestNewIDsAreInTheOwnersSlot(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range 100 {
 		ownerKey := command.OwnerKey(snippet.Owner{Type: "agent", ID: fmt.Sprint(i % 10)})
-		id, err := newIDInSlot("notes", ownerKey)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if parsed, err := uuid.Parse(id); err != nil || parsed.Version() != 7 || seen[id] {
+		id := newIDInSlot("notes", ownerKey)
+		if parsed, err := uuid.Parse(id); err != nil || parsed[6]>>4 != 7 || seen[id] {
 			t.Errorf("id %q: %v; seen before: %v", id, err, seen[id])
 		}
 		if got, want := command.Slot("notes", id), command.Slot("notes", ownerKey); got != want {

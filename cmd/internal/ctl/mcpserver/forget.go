@@ -4,8 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -53,7 +52,11 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 // UUIDs, such as remember generates, because other ids may contain commas.
 func idList(given []string) (ids []string) {
 	parts := splitCommas(given)
-	if len(parts) > 0 && !slices.ContainsFunc(parts, func(id string) bool { return uuid.Validate(id) != nil }) {
+	isNoUUID := func(id string) bool {
+		_, err := uuid.Parse(id)
+		return err != nil
+	}
+	if len(parts) > 0 && !slices.ContainsFunc(parts, isNoUUID) {
 		given = parts
 	}
 	seen := map[string]bool{}

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cmd/internal/server/jobs"
@@ -158,7 +157,7 @@ func (b *Runner) startJob(in jobRequest) (jobState, error) {
 		j.joins++
 		return jobState{ID: j.id, Joined: true}, nil
 	}
-	j := &job{id: uuid.NewString(), request: in, started: b.now()}
+	j := &job{id: uuid.New().String(), request: in, started: b.now()}
 	state := jobState{ID: j.id}
 	_, err := b.jobs.Start(j.id, state, func(ctx context.Context, running *jobs.Job[jobState]) error {
 		found, err := b.runJob(ctx, j, func(done, copied int64) {

@@ -10,8 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/fsm/backup"
@@ -38,7 +37,7 @@ type result struct {
 }
 
 func newCoordinator(r *Runner, in wire.PurgeInput) *coordinator {
-	return &coordinator{Runner: r, in: in, base: request{Purge: uuid.NewString(), StartedMs: r.o.Now().UnixMilli()}}
+	return &coordinator{Runner: r, in: in, base: request{Purge: uuid.New().String(), StartedMs: r.o.Now().UnixMilli()}}
 }
 
 func (c *coordinator) run(ctx context.Context) error {

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/shards"
@@ -136,7 +135,7 @@ func (r *Runner) job(in request) (*jobs.Job[jobState], error) {
 	if job := r.jobs.Find(in); job != nil && !r.outdated(in, job.Status()) {
 		return job, nil
 	}
-	state := jobState{attempt: uuid.NewString(), origin: r.origin()}
+	state := jobState{attempt: uuid.New().String(), origin: r.origin()}
 	job, err := r.jobs.Start(in, state, func(ctx context.Context, job *jobs.Job[jobState]) error {
 		stop := r.reportProgress(ctx, func() string { return job.Status().State.doing })
 		defer stop()
