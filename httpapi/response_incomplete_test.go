@@ -227,29 +227,3 @@ func TestAPurgedForgetNamesOnlyWhatItKnows(t *testing.T) {
 		t.Errorf("the replay is %+v, want %+v", replay, want)
 	}
 }
-
-func TestNoClientOfTheLastReleaseTakesAnAbsentFieldForEmpty(t *testing.T) {
-	const chat = "/v1/collections/c/docs/chat"
-	n := startNode(t, nil)
-	n.want(t, 201, nil, "PUT", chat, `{"metadata":{"note":"`+strings.Repeat("x", 2000)+`"}}`)
-	send := func(agent string) (patched, appended int) {
-		const key = wire.HeaderIdempotencyKey
-		return n.do(t, "PATCH", chat, `{"title":"A"}`, key, "patch", "User-Agent", agent).status,
-			n.do(t, "POST", chat+"/snippets", `{"content":"A turn."}`, key, "append", "User-Agent", agent).status
-	}
-	if patched, appended := send("snipdb-go"); patched != 200 || appended != 200 {
-		t.Fatalf("the writes get %d and %d", patched, appended)
-	}
-	n.want(t, 200, nil, "PATCH", chat, `{"title":"B"}`)
-	for agent, want := range map[string][2]int{
-		"snipdb-go":            {504, 504},
-		"snipctl/v1 snipdb-go": {504, 504},
-		"snipdb-python/0.1.1":  {504, 200},
-		"snipdb-go/0.2":        {200, 200},
-		"snipdb-python/0.2.0":  {200, 200},
-	} {
-		if patched, appended := send(agent); [2]int{patched, appended} != want {
-			t.Errorf("the retries of %s get %d and %d, want %v", agent, patched, appended, want)
-		}
-	}
-}

@@ -60,9 +60,6 @@ func createToken(c *call) (*reply, error) {
 	if err != nil {
 		return nil, err
 	}
-	// With the sentinel, the cluster stays closed even if the node that revokes this token runs an older release. A
-	// failure must not cost the client its secret, and revokeToken makes up for it.
-	_ = c.storeSentinel()
 	c.g.Writer.Header().Set("Cache-Control", "no-store")
 	out := renderToken(t)
 	out.Token = text

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// storeAdmins stores administrators' tokens without the sentinel, as older releases did.
+// storeAdmins stores administrators' tokens whose secrets the test knows.
 func (n *node) storeAdmins(t *testing.T, count int) (ids []string) {
 	t.Helper()
 	var commands []*command.Command
@@ -78,19 +78,22 @@ func TestNothingIsRevokedWithoutTheSentinel(t *testing.T) {
 	n.want(t, 401, nil, "GET", "/v1/collections", "")
 }
 
-func TestTheSentinelComesWithTheFirstTokenAndIsHidden(t *testing.T) {
+func TestTheSentinelComesWithTheFirstRevocationAndIsHidden(t *testing.T) {
 	n := startNode(t, nil)
 	n.want(t, 404, nil, "DELETE", "/v1/tokens/aaaaaaaaaaaaaaaa", "")
 	var admin wire.Token
 	n.want(t, 201, &admin, "POST", "/v1/tokens", `{"role":"admin"}`)
 	asAdmin := []string{"Authorization", "Bearer " + admin.Token}
+	var reader wire.Token
+	n.want(t, 201, &reader, "POST", "/v1/tokens", `{"role":"read"}`, asAdmin...)
+	n.want(t, 204, nil, "DELETE", "/v1/tokens/"+reader.ID, "", asAdmin...)
 	n.want(t, 404, nil, "DELETE", "/v1/tokens/"+command.SentinelTokenID, "", asAdmin...)
 	var list wire.TokenList
 	n.want(t, 200, &list, "GET", "/v1/tokens", "", asAdmin...)
 	if len(list.Items) != 1 {
 		t.Errorf("the tokens are %+v", list.Items)
 	}
-	if _, err := n.apply(command.Revocation(admin.ID)); err != nil { // as a node of an older release would
+	if _, err := n.apply(command.Revocation(admin.ID)); err != nil { // the API would store the sentinel now
 		t.Fatal(err)
 	}
 	n.want(t, 401, nil, "GET", "/v1/collections", "")

@@ -309,8 +309,8 @@ type ListQuery struct {
 	// that time or later, and before it: Unix milliseconds, nil for no bound.
 	UpdatedSince, UpdatedBefore *int64
 	// BySaved uses Document.SavedMs instead of UpdatedMs, both for UpdatedSince and UpdatedBefore and for sorting.
-	// A cursor isn't bound to BySaved, nor to the times of creation beside it. That can't change while clients hold
-	// cursors of the last release.
+	// A cursor isn't bound to BySaved, nor to the times of creation beside it. That can't change, because a cursor
+	// must stay valid across an upgrade.
 	BySaved bool `json:",omitempty"`
 	// CreatedSince and CreatedBefore bound the time of creation.
 	CreatedSince, CreatedBefore *int64 `json:",omitempty"`

@@ -96,7 +96,7 @@ func TestRevokeNamesTheShardsThatHaveNotConfirmed(t *testing.T) {
 	}
 }
 
-// One shard runs the last release, which neither stores the sentinel nor knows how to confirm a revocation.
+// One shard runs the last release, which must confirm the revocation and stay closed.
 //
 //test:shards
 func TestRevocationWithTheLastRelease(t *testing.T) {

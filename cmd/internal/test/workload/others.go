@@ -64,7 +64,7 @@ func (w *worker) readAt(level client.Consistency, o *Op, do readCall) {
 	switch {
 	case level.Level != client.LevelLinearizable:
 		opts = append(opts, client.WithConsistency(level))
-	case !w.load.o.OlderNodes && w.rng.IntN(2) == 0:
+	case w.rng.IntN(2) == 0:
 		opts = append(opts, client.WithConsistency(client.Consistency{})) // sends no level, like plain HTTP
 	}
 	ctx, cancel := w.callContext(readWait)

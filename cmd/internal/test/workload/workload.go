@@ -42,8 +42,6 @@ type Options struct {
 	Mix      Mix // nil means Everything
 	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
-	// OlderNodes means that some nodes run an older release, whose default level isn't linearizable.
-	OlderNodes bool
 	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
 	// They are not part of the history. The cluster must be healthy when New is called.
 	Owners bool

@@ -62,16 +62,6 @@ test("an edit is saved now", withNodes, async () => {
   assert.ok((await timesIn(source)).renewed_at > times.saved_at);
 });
 
-test("the nodes ignore this client's fields, which an older one sends along", withNodes, async () => {
-  const { snipdbOwner, snipdbTimes, ...doc } = await (await newSource()).get("n1");
-  const echoed = { ...doc, revision: undefined, snipdb_owner: snipdbOwner, snipdb_times: snipdbTimes };
-  const target = newCollection();
-  await target.put(echoed);
-  await target.putMany([{ ...echoed, id: "n2" }]);
-  await target.batch([{ ...echoed, id: "n3", op: "put" }]);
-  assert.equal(await target.count(), 3);
-});
-
 test("a copy by JSON keeps its vectors", withNodes, async () => {
   const notes = newCollection();
   await notes.put({ id: "n1", content: "text", vector: [0, 1] });

@@ -199,13 +199,7 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         where = _where(filters)
         if node_ids is None:
             return self._collection.list(where=where, texts=texts)
-        try:
-            return self._collection.get(node_ids, where=where, texts=texts)
-        except snipdb.Error as error:
-            if "exclude each other" not in error.detail:  # the last release's nodes take no filter beside ids
-                raise
-        wanted = {(doc.owner, doc.id) for doc in self._collection.list(where=where, texts=False)}
-        return [doc for doc in self._collection.get(node_ids, texts=texts) if (doc.owner, doc.id) in wanted]
+        return self._collection.get(node_ids, where=where, texts=texts)
 
 
 def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> None:
