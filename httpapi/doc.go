@@ -12,16 +12,14 @@
 //     write, and search.go fills wire.Hit. Reads and searches don't use encoding/json, so also add the field to
 //     appendDocument and appendHit in json.go, and to the document in json_test.go.
 //  2. Export it, in exportLine (content.go), or an export and import would lose it. Export it only on request, like
-//     saved_at, because an older snipctl can't import an export with a field that it doesn't know. Package exportfile
-//     stores such a field separately from the exported lines. Package files lists the fields of the lines in
-//     fields.isNative.
+//     saved_at, because an older snipctl can't import an export with a field that it doesn't know. Package files lists
+//     the fields of the lines in fields.isNative.
 //  3. Add it to the clients. The Go client uses package wire, and needs no change. The other two put a whole document
 //     again when an update changes its text, and lose a field that they don't copy.
 //     In clients/python/src/snipdb, see _data.py, and in _collection.py the sets of field names, put, _input, and the
 //     copies in _change and _line. In clients/typescript/src, see index.d.ts and the copy in #change (collection.js);
 //     build.sh then generates cjs. The console has internal/console/api.js and document.js.
-//  4. Describe it in deploy/manual: CONCEPTS.md, DOCUMENTS.md, and the table of format levels in
-//     deploy/manual/reference/RELEASES.md.
+//  4. Describe it in deploy/manual: CONCEPTS.md and DOCUMENTS.md.
 //
 // Package internal/julep has Julep's fixed set of fields, and needs no change.
 //

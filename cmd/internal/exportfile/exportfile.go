@@ -1,5 +1,5 @@
-// Package exportfile writes the files of an export: the documents, and beside them the collection's settings and the
-// times of later changes. snipctl exports from a cluster, and snipdb from the backups.
+// Package exportfile writes the files of an export: the documents, and beside them the collection's settings.
+// snipctl exports from a cluster, and snipdb from the backups.
 package exportfile
 
 import (
@@ -23,15 +23,37 @@ const (
 	SettingsSuffix = ".snipdb-settings"
 )
 
-// Write writes to the file name+PartialSuffix, and renames that file to name when it is complete. To continue an
+// WriteDocuments writes the documents of an export to a file. keep is the number of bytes to keep of an unfinished
+// export.
+func WriteDocuments(name string, keep int64, export func(io.Writer) error) error {
+	times := name + TimesSuffix
+	if _, err := os.Stat(times + PartialSuffix); err == nil && keep > 0 {
+		return fmt.Errorf("an earlier release began %s, and kept its times in a separate file; "+
+			"export again without --after", name+PartialSuffix)
+	}
+	return write(name, keep, func(documents io.Writer) error {
+		if err := export(documents); err != nil {
+			return err
+		}
+		// An import would apply an earlier export's times to the new documents.
+		for _, stale := range []string{times, times + PartialSuffix} {
+			if err := os.Remove(stale); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// write writes to the file name+PartialSuffix, and renames that file to name when it is complete. To continue an
 // unfinished export, it keeps the first keep bytes of the file. Unlike atomicfile.Write, it leaves the partial file in
 // place after a failure. Writes are unbuffered, so every line that an export has counted is in the file.
-func Write(name string, keep int64, write func(io.Writer) error) error {
+func write(name string, keep int64, fill func(io.Writer) error) error {
 	out, err := openPartial(name, keep)
 	if err != nil {
 		return err
 	}
-	return out.finish(write(out))
+	return out.finish(fill(out))
 }
 
 // partialFile writes to a temporary file from an offset on. It truncates the file only at the first write, so an export
@@ -92,7 +114,7 @@ func (w *partialFile) Write(p []byte) (int, error) {
 // WriteSettings saves a collection's settings beside the export in file, and says so.
 func WriteSettings(file string, c *wire.Collection, messages io.Writer) error {
 	name := file + SettingsSuffix
-	err := Write(name, 0, func(w io.Writer) error { return json.NewEncoder(w).Encode(Settings(c)) })
+	err := write(name, 0, func(w io.Writer) error { return json.NewEncoder(w).Encode(Settings(c)) })
 	if err == nil {
 		fmt.Fprintf(messages, "the collection's settings are in %s; keep it beside the export\n", name)
 	}

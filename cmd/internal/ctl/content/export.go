@@ -23,12 +23,11 @@ import (
 
 func exportCommand(s *cli.Session) *cobra.Command {
 	var (
-		read        cli.ReadFlags
-		filter      filterFlags
-		after       string
-		afterOwner  cli.OwnerFlag
-		partial     bool
-		withSavedAt bool
+		read       cli.ReadFlags
+		filter     filterFlags
+		after      string
+		afterOwner cli.OwnerFlag
+		partial    bool
 	)
 	cmd := &cobra.Command{
 		Use:   "export COLLECTION [FILE|-]",
@@ -37,7 +36,6 @@ func exportCommand(s *cli.Session) *cobra.Command {
 standard output. "snipctl import" reads them back. The export is a consistent snapshot. The
 collection's settings go to FILE` + exportfile.SettingsSuffix + `, from which "snipctl import" creates the
 collection. With standard output, the command prints how to create one with the same settings.
-The times of appends and patches, by which MCP lists memories, go to FILE` + exportfile.TimesSuffix + `.
 
   snipctl export notes notes.ndjson
 
@@ -49,12 +47,12 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 	filter.add(cmd)
 	cmd.Flags().StringVar(&after, "after", "", "start after this id")
 	cmd.Flags().Var(&afterOwner, "after-owner", "with --after, if ids are per owner: that document's owner, as TYPE/ID")
-	cmd.Flags().BoolVar(&withSavedAt, "with-saved-at", false,
-		"put the times of appends and patches into the lines, as for a pipe; older releases can't import these")
+	cmd.Flags().Bool("with-saved-at", true, "has no effect, because every export has saved_at")
+	cmd.Flag("with-saved-at").Hidden = true
 	addPartialFlag(cmd, &partial)
 	cmd.RunE = s.Run(func(ctx context.Context, cl *client.Client, args []string) error {
 		opts := read.Options()
-		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial, WithSavedAt: withSavedAt}
+		query := client.ExportQuery{After: after, Filter: filter.filter(), Partial: partial, WithSavedAt: true}
 		if owner := afterOwner.One(); owner != nil {
 			if after == "" {
 				return cli.Usagef("--after-owner needs --after")
@@ -68,7 +66,7 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 		}
 		var err error
 		if len(args) == 1 || args[1] == "-" {
-			sum, err = exportfile.StreamDocuments(s.Stdout, query, export, s.Stderr)
+			sum, err = export(s.Stdout, query)
 		} else {
 			file = args[1]
 			sum, err = exportToFile(s.Printer, file, query, export)
@@ -93,7 +91,8 @@ newer snapshot. Without such a file, and on standard output, --after gives only 
 // exportToFile runs export into a file. With query.After, it continues an unfinished export to that file, if there is
 // one. The summary then includes the documents that the file already had.
 func exportToFile(
-	p *display.Printer, file string, query client.ExportQuery, export exportfile.Export,
+	p *display.Printer, file string, query client.ExportQuery,
+	export func(io.Writer, client.ExportQuery) (client.ExportSummary, error),
 ) (sum client.ExportSummary, err error) {
 	var kept resumePoint
 	if query.After != "" {
@@ -109,7 +108,10 @@ func exportToFile(
 			fmt.Fprintf(p.Stderr, "%s gets only the documents after %q\n", file, query.After)
 		}
 	}
-	sum, err = exportfile.WriteDocuments(file, kept.bytes, query, export, p.Stderr)
+	err = exportfile.WriteDocuments(file, kept.bytes, func(w io.Writer) (err error) {
+		sum, err = export(w, query)
+		return err
+	})
 	sum.Documents += kept.documents
 	return sum, err
 }

@@ -180,14 +180,14 @@ func exportCollection(
 	if err != nil {
 		return err
 	}
-	export := func(w io.Writer, query client.ExportQuery) (client.ExportSummary, error) {
-		return cl.Export(ctx, collection, w, query, remote.Linearizable)
-	}
-	sum, err := exportfile.WriteDocuments(file, 0, query, export, messages)
+	query.WithSavedAt = true
+	var sum client.ExportSummary
+	err = exportfile.WriteDocuments(file, 0, func(w io.Writer) (err error) {
+		sum, err = cl.Export(ctx, collection, w, query, remote.Linearizable)
+		return err
+	})
 	if err != nil {
-		// Remove the partial files, because an export from backups can't be continued.
-		_ = os.Remove(file + exportfile.PartialSuffix)
-		_ = os.Remove(file + exportfile.TimesSuffix + exportfile.PartialSuffix)
+		_ = os.Remove(file + exportfile.PartialSuffix) // an export from backups can't be continued
 		return err
 	}
 	fmt.Fprintf(messages, "%d documents\n", sum.Documents)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
@@ -126,19 +127,11 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 	original := strings.Split(docs, "/")[3]
 	file := filepath.Join(t.TempDir(), "chats.ndjson")
 	run("export", original, file)
-	if lines, _ := os.ReadFile(file); strings.Contains(string(lines), "saved_at") {
-		t.Errorf("older releases refuse these lines:\n%s", lines)
-	}
 	want := list(original)
 	run("import", original, file)
 	run("import", "copy", file)
 	run("import", "reowned", file, "--owner-field", "user")
-	_, out := snipctl(t, nodes, "export", original)
-	wantText(t, out, "8 documents", "add --with-saved-at")
-	if strings.Contains(out, "saved_at") {
-		t.Errorf("older releases refuse these lines:\n%s", out)
-	}
-	const script = `"$0" --endpoints "$1" export "$2" --with-saved-at | "$0" --endpoints "$1" import piped -`
+	const script = `"$0" --endpoints "$1" export "$2" | "$0" --endpoints "$1" import piped -`
 	pipe := exec.CommandContext(t.Context(), "sh", "-c", script, proctest.Binary(t, "snipctl"), nodes[0].URL, original)
 	if out, err := pipe.CombinedOutput(); err != nil {
 		t.Errorf("%v: %s", err, out)
@@ -150,9 +143,36 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	run("import", "unzipped", file+".gz")
-	for _, name := range []string{original, "copy", "unzipped", "reowned", "piped", "undone", "prefixed", "synced"} {
+	run("export", original, file, "--with-saved-at")
+	moveTimesBeside(t, file)
+	run("import", "old", file)
+	for _, name := range []string{original, "copy", "unzipped", "reowned", "piped", "undone", "prefixed", "synced", "old"} {
 		if got := list(name); len(got) != chats || !slices.Equal(got, want) {
 			t.Errorf("%s has\n%v, want\n%v", name, got, want)
+		}
+	}
+}
+
+// moveTimesBeside gives an export the form of earlier releases, which kept saved_at in a second file.
+func moveTimesBeside(t *testing.T, export string) {
+	t.Helper()
+	lines, err := os.ReadFile(export)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var documents, times strings.Builder
+	for line := range strings.Lines(string(lines)) {
+		document, saved, _ := strings.Cut(line, `,"saved_at":`)
+		var key struct{ ID, Owner json.RawMessage }
+		if err := json.Unmarshal([]byte(line), &key); err != nil {
+			t.Fatal(err)
+		}
+		documents.WriteString(document + "}\n")
+		fmt.Fprintf(&times, `{"id":%s,"owner":%s,"saved_at":%s`, key.ID, key.Owner, saved)
+	}
+	for name, text := range map[string]string{export: documents.String(), export + ".snipdb-times": times.String()} {
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
 		}
 	}
 }
