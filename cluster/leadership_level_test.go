@@ -52,7 +52,7 @@ func TestTheFormatLevelWaitsForAllMembers(t *testing.T) {
 		})
 	}
 	old := c.start("old", 0, "n1")
-	old.waitRefusal(t, "the cluster is at 13: install test")
+	old.waitRefusal(t, fmt.Sprintf("the cluster is at %d: install test", command.BaseLevel+1))
 }
 
 func TestTheAllowedLevel(t *testing.T) {

@@ -274,27 +274,19 @@ func TestACommandLargerThanAnEntryIsRefused(t *testing.T) {
 	}
 }
 
-// A node of another shard doesn't know the format level, and only the leader can refuse what older members don't know.
+// The leader checks a command that another shard's node has encoded, as it checks its own.
 func TestCommandsOfOtherShardsAreChecked(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
-	newer := &command.Command{Op: &command.Command_MoveKeys{MoveKeys: &command.MoveKeys{ClockMs: 1}}}
-	for name, test := range map[string]struct {
-		command *command.Command
-		want    error
-	}{
-		"of a newer level": {newer, contract.ErrNotReady},
-		"too large":        {put("d", strings.Repeat("x", command.MaxEntryBytes)), contract.ErrTooLarge},
-	} {
-		encoded, err := proto.Marshal(test.command)
-		if err != nil {
-			t.Fatal(err)
-		}
-		list := []outbox.Received{{Left: time.Minute, Command: test.command, Encoded: encoded}}
-		if err := n.ProposeHere(t.Context(), list); err != nil || !errors.Is(list[0].Err, test.want) {
-			t.Errorf("%s: %v, %v", name, err, list[0].Err)
-		}
+	large := put("d", strings.Repeat("x", command.MaxEntryBytes))
+	encoded, err := proto.Marshal(large)
+	if err != nil {
+		t.Fatal(err)
+	}
+	list := []outbox.Received{{Left: time.Minute, Command: large, Encoded: encoded}}
+	if err := n.ProposeHere(t.Context(), list); err != nil || !errors.Is(list[0].Err, contract.ErrTooLarge) {
+		t.Errorf("the errors are %v and %v", err, list[0].Err)
 	}
 }
 

@@ -107,7 +107,7 @@ func TestAPurgeRemovesOnlyTheDigestsOfDeletedHeaders(t *testing.T) {
 	}
 }
 
-// A router of the last release doesn't ask, and would show an omitted header as an empty one.
+// A router below format level 13 doesn't ask, and would show an omitted header as an empty one.
 func TestAShardStoresABriefResultOnlyIfTheRouterAsks(t *testing.T) {
 	m := newMachine(t)
 	m.must(putLong("d", 2000))

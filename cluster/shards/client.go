@@ -75,7 +75,7 @@ func (cl *shardClient) proposeTo(
 	ctx context.Context, shard string, w contract.Write, c *command.Command,
 ) (*command.Result, error) {
 	begun := time.Now()
-	c.BriefResult = c.GetIdempotency() != nil && cl.catalog.current().GetLevel() >= command.BriefResultsLevel
+	c.BriefResult = c.GetIdempotency() != nil
 	for {
 		c.ProposedMs = cl.latestMs()
 		r, err := cl.proposeOnce(ctx, shard, w, c)

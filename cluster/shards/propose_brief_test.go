@@ -8,9 +8,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-func TestARouterAsksForBriefResultsOnceAllShardsKnowThem(t *testing.T) {
+func TestARouterAsksForBriefResults(t *testing.T) {
 	n := startNodes(t, Default, "s2")[0]
-	n.awaitCommonLevel(command.BriefResultsLevel)
 	doc := put(n.idIn("s2"), "text", "")
 	doc.GetPutDocument().Metadata = []byte(`{"note":"` + strings.Repeat("x", 2000) + `"}`)
 	n.propose(doc)

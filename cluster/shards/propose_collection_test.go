@@ -2,7 +2,6 @@ package shards
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -24,23 +23,12 @@ func (n *node) putAssuming(exists bool, ids ...string) *command.Result {
 	return r
 }
 
-func (n *node) awaitCommonLevel(level uint32) {
-	n.tb.Helper()
-	eventually(n.tb, "the catalog has the level", func() error {
-		if n.shards.writes.commonLevel() < level {
-			return errors.New("not yet")
-		}
-		return nil
-	})
-}
-
 func TestAPutThatAssumesItsCollectionDoesNotCreateIt(t *testing.T) {
 	t.Parallel()
 	for name, shards := range map[string][]string{"in one shard": {"b"}, "across shards": {"b", Default}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := startNodes(t, Default, "b")[1]
-			n.awaitCommonLevel(command.AssumedCollectionLevel)
 			ids := convert(shards, n.idIn)
 			if r := n.putAssuming(true, ids...); r.GetOutcome() != command.Outcome_COLLECTION_GONE {
 				t.Fatalf("the result is %v", r)
@@ -57,7 +45,6 @@ func TestAnIDEntryDoesNotRecreateAnAssumedCollection(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
 	first, b := all[0], all[1]
-	b.awaitCommonLevel(command.AssumedCollectionLevel)
 	// Only b has the collection, as if the deletion hadn't reached this node yet.
 	_, err := b.apply(&command.Command{
 		ProposedMs: 1, Op: &command.Command_Mutation{Mutation: implicitCollection("c", 0)},
@@ -75,24 +62,5 @@ func TestAnIDEntryDoesNotRecreateAnAssumedCollection(t *testing.T) {
 	defer v.Close()
 	if coll, err := v.Collection("c"); coll != nil || err != nil {
 		t.Errorf("the collection is %v, %v", coll, err)
-	}
-}
-
-func TestNoPutAssumesItsCollectionWhileAShardHasTheLastRelease(t *testing.T) {
-	t.Parallel()
-	bootstrapOld := func(n *node) {
-		n.level = command.AssumedCollectionLevel - 1
-		n.bootstrap()
-	}
-	alone := startNodeWith(t, Default, bootstrapOld)
-	if r := alone.putAssuming(true, "d"); !r.GetOutcome().Applied() {
-		t.Errorf("with one shard, the result is %v", r)
-	}
-
-	first := startNodeWith(t, Default, bootstrapOld)
-	awaitBalanced(t, []*node{first, startNodeWith(t, "b", bootstrapOld, first)})
-	first.raiseToNewestLevel()
-	if r := first.putAssuming(true, first.idIn("b")); !r.GetOutcome().Applied() {
-		t.Errorf("with two shards, the result is %v", r)
 	}
 }

@@ -42,8 +42,8 @@ func (n *node) wantChanged(c *command.Command, want uint32) (replayed bool) {
 	return r.GetReplayed()
 }
 
-func bootstrapBelowCatalogLevel(n *node) {
-	n.level = command.CatalogLevel - 1
+func bootstrapBelowBaseLevel(n *node) {
+	n.level = command.BaseLevel - 1
 	n.bootstrap()
 }
 
@@ -176,7 +176,7 @@ func TestAnOwnersDeletionIsAppliedOnceAcrossAnUpgrade(t *testing.T) {
 func TestAnOldShardJoinsOnlyAfterItsUpgrade(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
-	c := startNodeWith(t, "c", bootstrapBelowCatalogLevel, all...)
+	c := startNodeWith(t, "c", bootstrapBelowBaseLevel, all...)
 	eventually(t, "the shard is rejected", func() error {
 		if why := fmt.Sprint(c.shards.catalog.excluded()); !strings.Contains(why, "upgrade all its nodes") {
 			return errors.New(why)
