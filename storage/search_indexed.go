@@ -73,7 +73,6 @@ func (i *indexed) reset() {
 	i.cut(indexedLen{})
 	i.names = i.names[:0]
 	i.ReindexesTitles = false
-	i.PacksRows = false
 }
 
 // sees records a collection and its analyzer.

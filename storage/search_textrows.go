@@ -33,7 +33,6 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		DeltaBytes:      int(db.opts.deltaBytes()),
 		ReindexesTitles: level >= TitlesLevel,
 		HasRoom:         db.Reclaimer.HasRoomForSegment,
-		PacksRows:       level >= packedWordsLevel,
 	})
 }
 

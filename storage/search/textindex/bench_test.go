@@ -138,7 +138,7 @@ func BenchmarkSearch(b *testing.B) {
 	small := func(i int) snippet.Owner { return snippet.Owner{Type: "small", ID: fmt.Sprint(i % 500)} }
 	single := func(i int) snippet.Owner { return snippet.Owner{Type: "single", ID: fmt.Sprint(i * 499 % len(c.Docs))} }
 	fill := func(ownerOf func(i int) snippet.Owner) *fixture {
-		f, order := newFixture(b, Options{CacheBytes: 128 << 20, PacksRows: true}), r.Perm(len(c.Docs))
+		f, order := newFixture(b, Options{CacheBytes: 128 << 20}), r.Perm(len(c.Docs))
 		for batch := range slices.Chunk(c.Docs, 1000) {
 			f.add(len(batch), func(n uint64) (snippet.Owner, string) { return ownerOf(order[n]), c.Docs[n] })
 		}

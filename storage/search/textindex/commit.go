@@ -23,8 +23,8 @@ type Changes struct {
 	SeveralSnippets []uint32
 	// Dropped are the deleted collections.
 	Dropped []uint32
-	// Each of these flags turns on the field of Options with the same name, once this commit is written.
-	ReindexesTitles, PacksRows bool
+	// ReindexesTitles turns on the field of Options with the same name, once this commit is written.
+	ReindexesTitles bool
 }
 
 // Collection is a collection with its analyzer.
@@ -110,9 +110,6 @@ func (w *Indexes) Commit(changes *Changes, at uint64, rows Rows) error {
 func (w *Indexes) Committed(changes *Changes) {
 	if changes.ReindexesTitles && !w.reindexesTitles.Swap(true) {
 		w.wake()
-	}
-	if changes.PacksRows {
-		w.packsRows.Store(true)
 	}
 	if len(changes.Dropped) == 0 {
 		return

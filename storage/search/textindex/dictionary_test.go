@@ -20,7 +20,7 @@ const (
 // newWordyFixture returns an index of two segments, of which only the second has packed rows.
 func newWordyFixture(t *testing.T) *fixture {
 	f := newFixture(t, Options{SegmentSnippets: wordySnippets, CacheBytes: 64 << 20})
-	for range 2 {
+	for segment := range 2 {
 		f.add(wordySnippets, func(n uint64) (snippet.Owner, string) {
 			var content strings.Builder
 			for word := uint64(1); word <= wordyWords; word++ {
@@ -30,7 +30,9 @@ func newWordyFixture(t *testing.T) *fixture {
 			}
 			return numberedOwner(int(n % 7)), content.String() + fmt.Sprintf("only%d", n/10)
 		})
-		f.commit(&Changes{PacksRows: true})
+		if segment == 0 {
+			f.unpackSegments()
+		}
 	}
 	return f
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"log/slog"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -195,6 +196,28 @@ func (f *fixture) add(n int, snippetOf func(number uint64) (snippet.Owner, strin
 	}
 	f.commit(changes)
 	f.must(f.flushFull(f.tb.Context()))
+}
+
+// unpackSegments gives all segments the form that they had before format level 9: one term a row, and neither a term
+// index nor a word list.
+func (f *fixture) unpackSegments() {
+	x := f.index()
+	rows := f.db.NewRows()
+	for _, s := range x.state.Load().segments {
+		var err error
+		for c := range x.allChunks(f.tb.Context(), memoryView{db: f.db}, s, &err) {
+			if c.form == formPacked { // the row's last term has its key, and so replaces it
+				key := x.appendChunkKey(nil, s.Id, string(c.term), math.MaxUint32, math.MaxUint64)
+				rows.Put(key, []byte{formChunk}, c.postings)
+			}
+		}
+		f.must(err)
+		rows.Delete(x.segmentKey(nil, s.Id))
+		rows.Delete(x.wordListKey(s))
+		s.Packed = false
+		s.termIndex = nil
+	}
+	f.must(x.putRecord(rows, x.state.Load(), true))
 }
 
 // restart reads the index from its rows again.

@@ -110,9 +110,6 @@ type Options struct {
 	// ReindexesTitles says that the database's format level gives a document's snippets new numbers when its title
 	// changes, so that they are indexed again with the new title.
 	ReindexesTitles bool
-	// PacksRows says that the format level allows rows with several terms or several tombstones. Below that level, the
-	// index must stay readable for the previous release, because snapshots carry the index to other nodes.
-	PacksRows bool
 	// HasRoom reports whether the disk has room for the segment that a merge or a rewrite would produce. freesSpace is
 	// true for a rewrite, whose purpose is to drop deleted snippets. If HasRoom is nil, there is always room.
 	HasRoom func(bytes uint64, freesSpace bool) bool
@@ -129,8 +126,6 @@ type Indexes struct {
 	smallOwners     *ownerCache
 	// reindexesTitles is Options.ReindexesTitles. While it is false, snippets stay indexed with their old title.
 	reindexesTitles atomic.Bool
-	// packsRows is Options.PacksRows.
-	packsRows atomic.Bool
 	// totalDeltaBytes is the approximate size of all deltas.
 	totalDeltaBytes atomic.Int64
 	// flushingBytes is the size of the deltas that are being flushed, which totalDeltaBytes no longer counts.

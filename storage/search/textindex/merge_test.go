@@ -17,7 +17,7 @@ func TestALargeCollectionOfManyOwnersGetsWideSegments(t *testing.T) {
 		{2, 5, 128 << 20},
 	} {
 		r := rand.New(rand.NewPCG(1, 1))
-		f := newFixture(t, Options{SegmentSnippets: maxSegmentSnippets, CacheBytes: test.cacheBytes, PacksRows: true})
+		f := newFixture(t, Options{SegmentSnippets: maxSegmentSnippets, CacheBytes: test.cacheBytes})
 		snippetOf := func(number uint64) (snippet.Owner, string) {
 			return numberedOwner(int(number) % test.owners), "kq " + randomWord(r)
 		}

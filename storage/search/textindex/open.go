@@ -43,7 +43,6 @@ func Open(db Database, o Options) (*Indexes, error) {
 	w.storeLimits(Limits{CacheBytes: o.CacheBytes, DeltaBytes: int64(cmp.Or(o.DeltaBytes, MaxDeltaBytes))})
 	w.smallOwners = newOwnerCache(w.postings)
 	w.reindexesTitles.Store(o.ReindexesTitles)
-	w.packsRows.Store(o.PacksRows)
 	if err := w.load(); err != nil {
 		stop()
 		return nil, err

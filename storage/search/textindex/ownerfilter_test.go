@@ -12,7 +12,7 @@ func TestOwnerFiltersSaveReadsAndChangeNoResult(t *testing.T) {
 	const snippets, words = 2000, 400
 	owner := func(n uint64) snippet.Owner { return snippet.Owner{Type: "user", ID: fmt.Sprint(n % 100)} }
 	for cacheBytes, fits := range map[int64]bool{1 << 20: true, 1 << 10: false} {
-		f := newFixture(t, Options{SegmentSnippets: snippets, CacheBytes: cacheBytes, PacksRows: true})
+		f := newFixture(t, Options{SegmentSnippets: snippets, CacheBytes: cacheBytes})
 		f.add(snippets, func(n uint64) (snippet.Owner, string) { return owner(n), fmt.Sprintf("all w%d", n%words) })
 		searchAll := func() (results [][]uint64) {
 			for n := range uint64(words) {

@@ -50,9 +50,11 @@ const smallOwners = 6000
 func newOwnedTexts(t *testing.T, cacheBytes int64) *ownedTexts {
 	o := &ownedTexts{fixture: newFixture(t, Options{CacheBytes: cacheBytes, SegmentSnippets: 30_000}),
 		r: rand.New(rand.NewPCG(1, 1))}
-	for _, n := range []int{40_000, 30_000, 2_500} {
+	for i, n := range []int{40_000, 30_000, 2_500} {
 		o.grow(n)
-		o.commit(&Changes{PacksRows: true}) // so that there are segments with and without packed rows
+		if i == 0 { // so that there are segments with and without packed rows
+			o.unpackSegments()
+		}
 	}
 	return o
 }

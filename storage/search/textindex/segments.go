@@ -14,10 +14,11 @@ import (
 // chunk in the row: the chunk's term, last owner and last snippet number. For a term's last chunk, the owner and the
 // number have all bits set, so that a search can compute the key and use a point lookup.
 //
-// Most terms have only a few postings, and RocksDB's overhead per row far exceeds the cost of so few bytes. So from
-// format level 9 on, neighbouring terms that have one chunk each share a packed row, like the keys in a block of an
-// SSTable. A sparse index, the term index, finds the row of a term. The term index lists the terms in the rows' keys,
-// separated by zero bytes. Its own key is the segment's key prefix, with nothing appended.
+// Most terms have only a few postings, and RocksDB's overhead per row far exceeds the cost of so few bytes. So
+// neighbouring terms that have one chunk each share a packed row, like the keys in a block of an SSTable. A sparse
+// index, the term index, finds the row of a term. The term index lists the terms in the rows' keys, separated by zero
+// bytes. Its own key is the segment's key prefix, with nothing appended. A segment from before format level 9 has no
+// packed rows.
 //
 // The word list (wordlist.go) comes after the term index. All other rows hold postings, and begin with one of the
 // following bytes, which is called the row's form.

@@ -55,8 +55,8 @@ func (f *fixture) checkWord(word string, owners ...snippet.Owner) {
 	}
 }
 
-// The format level rises during the test, so merges read both packed and unpacked segments. Runs of deleted snippets
-// cross the boundaries between segments.
+// Merges read both packed segments and the unpacked ones of earlier releases. Runs of deleted snippets cross
+// the boundaries between segments.
 func TestSegmentsEqualTheTextsThroughMergesAndRestarts(t *testing.T) {
 	synctest.Test(t, changeAndCompareSegments) // rewrites depend on the clock
 }
@@ -65,7 +65,9 @@ func changeAndCompareSegments(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	f := newFixture(t, Options{SegmentSnippets: 100})
 	for round := range 60 {
-		f.commit(&Changes{PacksRows: round == 10})
+		if round <= 10 {
+			f.unpackSegments()
+		}
 		f.add(r.IntN(300), func(uint64) (snippet.Owner, string) {
 			var content strings.Builder
 			for range r.IntN(12) {
@@ -99,22 +101,22 @@ func TestMergesKeepTermsWithSeveralChunks(t *testing.T) {
 
 func wordOfItsOwn(number uint64) (snippet.Owner, string) { return snippet.Owner{}, lettersOf(number) }
 
-func TestRowsArePackedOnlyFromTheirFormatLevel(t *testing.T) {
-	for packs, want := range map[bool]struct{ segment, tombstones int }{false: {1000, 100}, true: {11, 1}} {
-		f := newFixture(t, Options{SegmentSnippets: 1000, PacksRows: packs})
-		f.add(1000, wordOfItsOwn)
-		f.remove(func(number uint64) bool { return number < 100 })
-		segment := f.rowsOfKind(rowSegment)
-		tombstones := f.rowsOfKind(rowTombstone)
-		if segment != want.segment || tombstones != want.tombstones {
-			t.Errorf("packs %t: %d rows of terms and %d of tombstones, want %v", packs, segment, tombstones, want)
-		}
+func TestTermsAndTombstonesShareRows(t *testing.T) {
+	f := newFixture(t, Options{SegmentSnippets: 1000})
+	f.add(1000, wordOfItsOwn)
+	f.remove(func(number uint64) bool { return number < 100 })
+	if terms, tombstones := f.rowsOfKind(rowSegment), f.rowsOfKind(rowTombstone); terms != 11 || tombstones != 1 {
+		t.Errorf("%d rows of terms and %d of tombstones, want 11 and 1", terms, tombstones)
+	}
+	f.unpackSegments()
+	if terms := f.rowsOfKind(rowSegment); terms != 1000 {
+		t.Errorf("unpacked, the segment has %d rows, want 1000", terms)
 	}
 }
 
 // The encoding must not change, because existing disks and backups hold these bytes.
 func TestTheBytesOfPackedRows(t *testing.T) {
-	f := newFixture(t, Options{SegmentSnippets: 2, PacksRows: true})
+	f := newFixture(t, Options{SegmentSnippets: 2})
 	f.add(2, func(number uint64) (snippet.Owner, string) { return snippet.Owner{}, []string{"a b", "b b"}[number] })
 	f.commit(&Changes{Removed: slices.Clone(f.db.texts)})
 	const build = "\x00\x00\x00\x01\x00\x00\x00\x01"
@@ -131,7 +133,7 @@ func TestTheBytesOfPackedRows(t *testing.T) {
 }
 
 func TestVerifyFindsDamagedPackedRows(t *testing.T) {
-	f := newFixture(t, Options{SegmentSnippets: 1000, PacksRows: true})
+	f := newFixture(t, Options{SegmentSnippets: 1000})
 	f.add(1000, wordOfItsOwn)
 	segment := f.index().state.Load().segments[0]
 	termIndex := f.index().segmentKey(nil, segment.Id)

@@ -20,8 +20,6 @@ type segmentWriter struct {
 	segment *Segment
 	rows    Rows
 	err     error
-	// packs says that the format level allows packed rows.
-	packs bool
 	// packed is the packed row that is being filled, and packedTerm its last term.
 	packed     []byte
 	packedTerm string
@@ -35,7 +33,7 @@ type segmentWriter struct {
 func (w *Indexes) newSegment(x *Index, from, to uint64) *segmentWriter {
 	x.segments++
 	segment := &Segment{SegmentRecord: &SegmentRecord{Id: x.segments, From: from, To: to}}
-	return &segmentWriter{x: x, segment: segment, rows: w.db.NewRows(), packs: w.packsRows.Load()}
+	return &segmentWriter{x: x, segment: segment, rows: w.db.NewRows()}
 }
 
 // writeTerm writes the posting list of a term. The caller must write the terms in ascending order.
@@ -57,13 +55,10 @@ func (out *segmentWriter) writeTerm(term string, groups []text.Group) error {
 		return out.err
 	}
 	out.words.add(term)
-	switch {
-	case chunks > 1:
+	if chunks > 1 {
 		out.putLast(term, formLastChunk, waiting.Value)
-	case out.packs:
+	} else {
 		out.pack(term, waiting.Value)
-	default:
-		out.putLast(term, formChunk, waiting.Value)
 	}
 	return out.err
 }
@@ -88,9 +83,7 @@ func (out *segmentWriter) endPackedRow() {
 // putLast writes the row with a term's last chunk.
 func (out *segmentWriter) putLast(term string, form byte, value []byte) {
 	out.put(term, math.MaxUint32, math.MaxUint64, form, value)
-	if out.packs {
-		out.rowTerms = append(out.rowTerms, term)
-	}
+	out.rowTerms = append(out.rowTerms, term)
 }
 
 func (out *segmentWriter) put(term string, owner uint32, number uint64, form byte, value []byte) {
@@ -117,9 +110,7 @@ func (out *segmentWriter) close() error {
 		// Substrings of one string lie close together in memory, which speeds up the binary search.
 		out.segment.termIndex = strings.Split(row, termIndexSeparator)
 	}
-	if out.packs {
-		out.x.putWordList(out.rows, out.segment, out.words)
-	}
+	out.x.putWordList(out.rows, out.segment, out.words)
 	out.flush()
 	return out.err
 }

@@ -13,7 +13,7 @@ import (
 // index. The snippets of a document usually have consecutive numbers, so tombstones are run-length encoded.
 //
 // Each run is one row. The key ends with the run's first number, and the value is the position in 8 bytes. If the run
-// has more than one number, which needs format level 9, a ninth byte holds the run's length.
+// has more than one number, a ninth byte holds the run's length.
 type tombstoneRun struct{ from, to, position uint64 }
 
 const maxTombstoneRun = math.MaxUint8
@@ -28,12 +28,8 @@ func (x *Index) putTombstones(rows Rows, run tombstoneRun) {
 
 // writeTombstones adds the tombstones of the removed texts to the commit.
 func (c *commit) writeTombstones() {
-	longest := 1
-	if c.packsRows.Load() {
-		longest = maxTombstoneRun
-	}
 	for rest := c.Removed; len(rest) > 0; {
-		length := consecutive(rest[:min(longest, len(rest))])
+		length := consecutive(rest[:min(maxTombstoneRun, len(rest))])
 		run := tombstoneRun{from: rest[0].Number, to: rest[0].Number + uint64(length), position: c.at}
 		for _, x := range c.of(rest[0].Collection) {
 			x.putTombstones(c.rows, run)

@@ -70,7 +70,7 @@ func (s *Search) eachWord(ctx context.Context, segment *Segment, fn func(term st
 // backfillWordList writes the word list of a segment that an earlier release has written, so that only the first start
 // after an upgrade scans the segment. It runs in the background goroutine, so no merge deletes the segment meanwhile.
 func (w *Indexes) backfillWordList(ctx context.Context, r Reader, x *Index, s *Segment) error {
-	if !w.packsRows.Load() || s.Bytes < minListedBytes {
+	if s.Bytes < minListedBytes {
 		return nil
 	}
 	_, found, err := x.readWordList(ctx, r, s)

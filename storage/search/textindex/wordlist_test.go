@@ -16,10 +16,13 @@ func newLargeSegment(t *testing.T, snippets int, packs bool) (*fixture, *Segment
 	for n := range uint64(100) {
 		common.WriteString(lettersOf(n) + " ")
 	}
-	f := newFixture(t, Options{SegmentSnippets: snippets, CacheBytes: 1 << 20, PacksRows: packs})
+	f := newFixture(t, Options{SegmentSnippets: snippets, CacheBytes: 1 << 20})
 	f.add(snippets, func(number uint64) (snippet.Owner, string) {
 		return numberedOwner(int(number)), []string{"painted", "painting", "paints", common.String()}[min(number, 3)]
 	})
+	if !packs {
+		f.unpackSegments()
+	}
 	f.restart()
 	f.db.scanned = 0
 	return f, f.index().state.Load().segments[0]
@@ -47,18 +50,12 @@ func TestSmallOwnersDoNotWaitForTheVocabulary(t *testing.T) {
 	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
 }
 
-func TestOldSegmentsGetAWordListFromItsFormatLevel(t *testing.T) {
-	f, segment := newLargeSegment(t, 2000, false)
-	for _, packs := range []bool{false, true} {
-		f.commit(&Changes{PacksRows: packs})
-		f.found("paint") // a search may load the vocabulary before the background goroutine does
-		f.LoadVocabularies()
-		f.preload()
-		if _, stored := f.db.rows[string(f.index().wordListKey(segment))]; stored != packs {
-			t.Errorf("packs %t: the segment has a word list: %t", packs, stored)
-		}
-		f.restart()
-	}
+func TestOldSegmentsGetAWordList(t *testing.T) {
+	f, _ := newLargeSegment(t, 2000, false)
+	f.found("paint") // a search may load the vocabulary before the background goroutine does
+	f.LoadVocabularies()
+	f.preload()
+	f.restart()
 	f.findsPaintWithoutAScan([]uint64{0, 1, 2})
 }
 
