@@ -139,7 +139,7 @@ func TestAnOwnersSyncDeletesOnlyThatOwnersDocuments(t *testing.T) {
 	n.wantOwnersAndIDs(t, "ann/a guest/c guest/t.md ann/t.md#2")
 }
 
-// The hash of a step depends on force_owner and not on Prefer, which a node of 307f70b ignores.
+// The hash of a step depends on force_owner and not on Prefer, which a node of format level 12 ignores.
 func TestARetryMayAddForceOwnerUnlessTheFileNamesOwners(t *testing.T) {
 	n := startNode(t, nil)
 	const file = "name=f.jsonl"

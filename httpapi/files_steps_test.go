@@ -12,7 +12,7 @@ import (
 )
 
 // A retry may reach a node of another release than its first attempt did, so the steps of an upload must keep their
-// idempotency keys and hashes. These are those of 5a00bf7.
+// idempotency keys and hashes. These are those of format level 7.
 func TestTheStepsOfAnUploadKeepTheirKeys(t *testing.T) {
 	const ann = "&owner_type=user&owner_id=ann"
 	for _, tt := range []struct{ name, quota, query, earlier, file, want string }{

@@ -13,7 +13,7 @@ func TestHashesChangeWithTheirReader(t *testing.T) {
 	if err := os.WriteFile(local, []byte("text"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	const released = "bd96c5e7f56fe3bfd4e98a2d21e0b6fe" // by f7ad437, for every kind
+	const released = "bd96c5e7f56fe3bfd4e98a2d21e0b6fe" // at format level 6, for every kind
 	for _, name := range []string{"a.md", "a.pdf", "a.html", "a.epub", "a.go", "a.ipynb", "a.docx", "a.pptx"} {
 		o, file := new(Options), File{Path: name, local: local}
 		hash, all := o.Hash(file), o.Hashes(file)

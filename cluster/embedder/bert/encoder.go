@@ -264,7 +264,7 @@ func (e *Encoder) Dimensions() int { return e.dimensions }
 // Prefixes returns what the model expects before a query and before a document. Embed doesn't add them.
 func (e *Encoder) Prefixes() (query, document string) { return e.queryPrefix, e.documentPrefix }
 
-// FormerPrefixes is Prefixes for the releases up to 5a00bf7, which gave all E5 models the same ones.
+// FormerPrefixes is Prefixes for the releases up to format level 7, which gave all E5 models the same ones.
 func (e *Encoder) FormerPrefixes() (query, document string) {
 	if e.isE5Instruct {
 		return e5Query, e5Document

@@ -71,7 +71,7 @@ func (m *recordingModel) start(t *testing.T, id, dir string, args ...string) (ba
 	return startWith(t, modelConfig(t, id, dir, yaml, args...))
 }
 
-// oldSnippet is a snippet with the vector [1, 0], as 5a00bf7 has stored it. A collection without an embedder takes it.
+// oldSnippet is a snippet of format level 7 with the vector [1, 0]. A collection without an embedder takes it.
 func oldSnippet(text, by string) string {
 	return fmt.Sprintf(`{"content":%q,"vector":[1,0],"model":"org/m","embedded_by":%q}`, text, by)
 }

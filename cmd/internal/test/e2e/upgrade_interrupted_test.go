@@ -15,7 +15,7 @@ import (
 	"github.com/snipdb/snipdb/storage"
 )
 
-// interruptedData has the three data directories that the release a51f90c, at format level 10, has left in interrupt.
+// interruptedData has the three data directories that the release of format level 10 has left in interrupt.
 const (
 	interruptedData       = "testdata/interrupted.tar.gz"
 	interruptedCollection = "/v1/collections/notes"

@@ -56,7 +56,7 @@ def test_a_permanent_fact_returns(db: Any) -> None:
 
 
 def test_keep_permanent_is_sent_with_every_replacement() -> None:
-    """The last release's nodes need it."""
+    """The nodes of format level 12 need it."""
     sent = []
 
     def answer(request: httpx.Request) -> httpx.Response:

@@ -18,7 +18,7 @@ from snipdb._http import Connections
 
 RESULTS = [getattr(snipdb, name) for name in snipdb.__all__ if is_dataclass(getattr(snipdb, name))]
 
-# A Hit, a Fact, a Remembered and a FolderResult, as pickled by 9011f32.
+# A Hit, a Fact, a Remembered and a FolderResult, as pickled by version 0.2.0 of the client.
 RELEASED_RESULTS = """
 eJxtU89r1EAU3h/JJptu1aOKV6FCraAHPQgehCoszKH3EibJ276hs5NlMtmuQkEPVgpz2+df4H/nyT/BN8lWWmjCkHnz5v343vflW/zr93jQPad04GeNUauq
 OMor6ST58WflaEsvvtMlO0eqIj/k48jBxvG2IB83ZW2BPn342yfxsTIVbGg+9LFTTgP5Afl0CU52KS85pL4wYEn41MJaNao24XbWqKXS0ir3hV1ZqJD3uYXf

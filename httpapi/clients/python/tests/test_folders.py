@@ -33,7 +33,7 @@ def test_a_folder_is_stored_by_paths(db: Any, tmp_path: Path) -> None:
 
 @pytest.mark.skipif(sys.platform != "linux", reason="other systems refuse such names")
 def test_names_that_are_not_utf8_keep_their_released_ids(notes: Any, tmp_path: Path) -> None:
-    notes.put_file(b"A bear.", name="B\ufffdr.md")  # as 5a00bf7 has stored it
+    notes.put_file(b"A bear.", name="B\ufffdr.md")  # as stored at format level 7
     write(tmp_path, {os.fsdecode(b"B\xe4r.md"): "A bear.", os.fsdecode(b"B\xf6r.md"): "Another file."})
     notes.put_folder(tmp_path)
     assert {doc.id: doc.text for doc in notes.list()} == {"B\ufffdr.md": "A bear.", "Bör.md": "Another file."}

@@ -119,7 +119,7 @@ async function importWithin(scope, sending, docs, options) {
     return await importLines(scope, sending, some, options);
   } catch (error) {
     if (error instanceof SnipdbError && error.field === "wait" && sending.wait) {
-      sending.wait = undefined; // the last release's nodes don't take it
+      sending.wait = undefined; // the nodes of format level 12 don't take it
       return [];
     }
     if (!(error instanceof SnipdbError) || error.status !== 413 || error.code) throw error;
