@@ -95,6 +95,7 @@ func TestJulepDelete(t *testing.T) {
 	third := newJulepDoc(t, follower, agent, `{"title":"t","content":"x","metadata":{"lang":"en"}}`)
 	follower.want(t, 404, nil, "DELETE", "/julep/users/a/docs/"+first, "")
 	follower.want(t, 422, nil, "DELETE", agent+"/docs", `{"delete_all":true,"metadata_filter":{"lang":"de"}}`)
+	follower.want(t, 422, nil, "DELETE", agent+"/docs", `{"metadata_filter":{"session":null}}`)
 	for _, nothing := range []string{"", "{}", `{"metadata_filter":{ }}`, `{"metadata_filter":{"lang":"de"}}`} {
 		if ids := julepIDs(t, follower, 202, "DELETE", agent+"/docs", nothing); len(ids) != 0 {
 			t.Errorf("%q deleted %v", nothing, ids)

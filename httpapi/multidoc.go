@@ -8,6 +8,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/emptyvalue"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -161,13 +162,9 @@ func patchDocuments(c *call) (*reply, error) {
 	if len(patch) == 0 {
 		return nil, apierr.Field("metadata", "is needed: the patch changes nothing")
 	}
-	q, err := c.filter()
+	q, err := c.filterOfChange()
 	if err != nil {
 		return nil, err
-	}
-	filter := strings.TrimSpace(c.params.Get(wire.ParamFilter))
-	if c.params.Has(wire.ParamFilter) && (filter == "" || filter == "null") { // probably the client's unset variable
-		return nil, apierr.Param(wire.ParamFilter, "is null or empty: give it a value, or {} for all documents")
 	}
 	if !c.selects(q) {
 		return nil, apierr.Param(wire.ParamFilter,
@@ -182,6 +179,24 @@ func patchDocuments(c *call) (*reply, error) {
 		More:     result.GetMore(),
 		Revision: result.GetIndex(),
 	}}, nil
+}
+
+// filterOfChange returns the conditions of a deletion or a patch. It refuses empty values that would widen them.
+func (c *call) filterOfChange() (snippet.ListQuery, error) {
+	q, err := c.filter()
+	if err != nil {
+		return q, err
+	}
+	filter := strings.TrimSpace(c.params.Get(wire.ParamFilter))
+	if c.params.Has(wire.ParamFilter) && (filter == "" || filter == "null") {
+		return q, apierr.Param(wire.ParamFilter, "is null or empty: give it a value")
+	}
+	for _, part := range q.Filter.Parts() { // metadata.KEY=null is a part too, and matches a missing field
+		if err := emptyvalue.Check(part); err != nil {
+			return q, apierr.New(wire.CodeInvalidParameter, wire.ParamFilter, "in the filter, %v", err)
+		}
+	}
+	return q, nil
 }
 
 // selects reports whether a request has any condition that selects documents.

@@ -73,6 +73,8 @@ func TestWritesRefuseNullForACondition(t *testing.T) {
 		{"PATCH", notesPath + "/docs?filter=null&" + since, patch},
 		{"PATCH", notesPath + "/docs?filter=&" + since, patch},
 		{"POST", notesPath + "/patch?" + since, `{"filter":null,"metadata":{"x":1}}`},
+		{"DELETE", notesPath + "/docs?filter=null&metadata.lang=en", ""},
+		{"DELETE", notesPath + "/docs?metadata.session=null", ""},
 		{"POST", notesPath + "/remember", `{"text":"y","replaces":["a"],"owner":null}`},
 		{"POST", notesPath + "/forget", `{"ids":["a"],"owner":null}`},
 		{"POST", notesPath + "/batch", batch(`"op":"delete_doc","owner":null`)},

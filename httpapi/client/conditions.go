@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 
+	"github.com/snipdb/snipdb/httpapi/internal/emptyvalue"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -83,6 +85,9 @@ func writeMatching[T any](
 ) (*T, Meta, error) {
 	if f.Owners != nil {
 		return nil, Meta{}, errOwners
+	}
+	if err := emptyvalue.Check(f.Match); err != nil {
+		return nil, Meta{}, fmt.Errorf("client: in Filter.Match, %w", err)
 	}
 	if isEmptyList(f.IDs) {
 		return new(T), Meta{}, nil

@@ -162,26 +162,6 @@ func TestFiltersMatchMetadata(t *testing.T) {
 	}
 }
 
-func TestFiltersThatExcludeNothing(t *testing.T) {
-	for filter, want := range map[string]bool{
-		`{}`:                                    true,
-		`null`:                                  true,
-		`{"$and":[{},{}]}`:                      true,
-		`{"$or":[{"a":1},{}]}`:                  true,
-		`{"a":{"$nin":[]}}`:                     true,
-		`{"$not":{"a":{"$in":[]}}}`:             true,
-		`{"a":{"$nin":[]},"b":1}`:               false,
-		`{"a":{"$in":[]}}`:                      false,
-		`{"$not":{}}`:                           false,
-		`{"a":{"$exists":false},"b":{"$ne":1}}`: false,
-	} {
-		f, err := ParseFilter("filter", []byte(filter))
-		if err != nil || f.Everything() != want {
-			t.Errorf("%s: %t, %v", filter, !want, err)
-		}
-	}
-}
-
 func TestFieldFilter(t *testing.T) {
 	for _, c := range []struct {
 		metadata, field, value string

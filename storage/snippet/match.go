@@ -141,33 +141,3 @@ func (n contains) isSubstringOf(v operand) bool {
 func (n like) holds(ctx context.Context, m []byte) bool {
 	return n.path.any(m, func(v operand) bool { return v.kind == kindText && n.pattern.matches(ctx, v.text()) })
 }
-
-func (n allOf) constant() int {
-	least := 1
-	for _, one := range n {
-		least = min(least, one.constant())
-	}
-	return least
-}
-
-func (n anyOf) constant() int {
-	most := -1
-	for _, one := range n {
-		most = max(most, one.constant())
-	}
-	return most
-}
-
-func (n in) constant() int {
-	if len(n.values) == 0 {
-		return -1
-	}
-	return 0
-}
-
-func (n not) constant() int    { return -n.node.constant() }
-func (exists) constant() int   { return 0 }
-func (order) constant() int    { return 0 }
-func (between) constant() int  { return 0 }
-func (contains) constant() int { return 0 }
-func (like) constant() int     { return 0 }

@@ -84,4 +84,3 @@ func (n shape) condition() *Condition {
 
 // lookup returns nil, because the stored field index has no keys for shapes.
 func (shape) lookup() *Lookup { return nil }
-func (shape) constant() int   { return 0 }

@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
+	"github.com/snipdb/snipdb/httpapi/internal/emptyvalue"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -278,6 +279,9 @@ func parseDeletion(ctx context.Context, body []byte) (filter *snippet.Filter, so
 	}
 	if err := budget.Of(ctx).Charge(ctx, "metadata_filter", jsonbody.FilterBytes(raw)); err != nil {
 		return nil, false, err
+	}
+	if err := emptyvalue.Check(string(raw)); err != nil {
+		return nil, false, apierr.Field("metadata_filter", "is refused, because %v", err)
 	}
 	filter, err = snippet.ParseFilter("metadata_filter", raw)
 	return filter, true, err

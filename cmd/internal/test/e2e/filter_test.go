@@ -377,8 +377,19 @@ func (m *filterModel) change() {
 	time.Sleep(time.Until(last.Add(time.Millisecond))) // expiry is a matter of the clock
 }
 
+// selectionToChange returns random conditions without the empty values that a deletion or a patch may refuse.
+func (m *filterModel) selectionToChange() selection {
+	for {
+		s := m.selection(false)
+		isInFilter := func(empty string) bool { return strings.Contains(string(s.Filter), empty) }
+		if !slices.ContainsFunc([]string{"null", `""`, "[]"}, isInFilter) {
+			return s
+		}
+	}
+}
+
 func (m *filterModel) patchByFilter() {
-	s, patch := m.selection(false), m.canonical(fmt.Sprintf("{%q:%s}", oneOf(m, "a", "b"), m.value()))
+	s, patch := m.selectionToChange(), m.canonical(fmt.Sprintf("{%q:%s}", oneOf(m, "a", "b"), m.value()))
 	var changed []string
 	for _, d := range m.scan(s) {
 		merged, err := snippet.MergeMetadata(d.metadata, patch)
@@ -403,10 +414,10 @@ func (m *filterModel) patchByFilter() {
 }
 
 func (m *filterModel) deleteByFilter() {
-	s := m.selection(false)
+	s := m.selectionToChange()
 	want := m.scan(s)
 	for len(want) > len(m.docs)/10 { // leave enough documents for the rest of the test
-		s = m.selection(false)
+		s = m.selectionToChange()
 		want = m.scan(s)
 	}
 	var result wire.DeleteDocumentsResult

@@ -63,6 +63,9 @@ func (a arguments) value(name string) any {
 	if text == absent {
 		return nil
 	}
+	if strings.HasPrefix(text, "{") || strings.HasPrefix(text, "[") {
+		return json.RawMessage(text)
+	}
 	switch name {
 	case "as", "forced", "owner", "read_owner":
 		return user(text)

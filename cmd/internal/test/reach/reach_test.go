@@ -37,9 +37,12 @@ var frontEnds = []frontEnd{
 	{name: "asyncio", start: python("python", "async"), calls: clientCalls, others: clientOthers, refusesNull: true},
 	{name: "typescript", start: typescript("client"), calls: clientCalls, others: clientOthers, refusesNull: true},
 	{name: "langchain-js", start: typescript("langchain"), calls: langChainJSCalls, refusesNull: true},
-	{name: "langchain", start: python("python-langchain"), calls: langChainCalls, refusesNull: true},
+	{
+		name: "langchain", start: python("python-langchain"), calls: langChainCalls, others: langChainOthers,
+		refusesNull: true,
+	},
 	{name: "llamaindex", start: python("python-llamaindex"), calls: llamaIndexCalls, ignores: "ignores it"},
-	{name: "langgraph", start: python("python-langgraph"), calls: langGraphCalls},
+	{name: "langgraph", start: python("python-langgraph"), calls: langGraphCalls, others: langGraphOthers},
 }
 
 // driver makes the calls of a front end.

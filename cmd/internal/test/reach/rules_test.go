@@ -33,6 +33,7 @@ const (
 	clears                    // deletes the selected documents, or all documents if there is no condition
 	changesOne                // changes or deletes the document target, if it is selected
 	changesListed             // deletes the selected documents, and needs ids like readsListed
+	deletesKeys               // deletes by a framework's keys, which the test passes as ids; only empty ones are tried
 	stores                    // replaces the document target, if it is selected
 	uploads                   // stores a file
 )
@@ -61,6 +62,8 @@ func (f frontEnd) columns(row call) (columns []condition) {
 		isRepeat := tried[first] && !args.within(row.obeys)
 		switch {
 		case !isUnknown && !args.within(vocabulary):
+		case c.flags.has(widens) && !(row.kind.writes() && args.within(row.obeys)):
+		case row.kind == deletesKeys && (c.selects != none || !args.within("ids")):
 		case isUnknown && row.kind != uploads && !parseArguments(rest).within(row.obeys):
 			// Skip: the call may refuse the other arguments, so a refusal would say nothing about the unknown name.
 		case isRepeat && row.kind != changes && row.kind != uploads && !args.has("forced"):
@@ -89,6 +92,7 @@ type flags int
 const (
 	mayRefuse flags = 1 << iota // a call may refuse this condition, even if it obeys each of its arguments
 	onlyReads                   // only reads obey this condition; a write must change nothing
+	widens                      // only for writes, which must refuse it; a client must not leave that to the node
 	warns                       // the call must warn the caller about which of two owners applies
 	misspelt                    // a misspelt name: like label, but a call of the kind changes must refuse it
 	label                       // an unknown name: the call must refuse it, or ignore it with a warning
@@ -120,6 +124,8 @@ func hasWord(words, word string) bool { return slices.Contains(strings.Fields(wo
 type expectation struct {
 	documents             []string
 	mayRefuse, mustRefuse bool
+	// refusesItself is set if the front end must not rely on the node's refusal, which the last release doesn't give.
+	refusesItself bool
 	// warning is a regular expression that the warnings of a successful call must match.
 	warning string
 }
@@ -141,6 +147,11 @@ func (f frontEnd) expect(row call, c condition) expectation {
 	if row.kind.writes() && c.flags.has(onlyReads) {
 		want.documents = nil
 		want.mayRefuse = true
+	}
+	if c.flags.has(widens) {
+		want.mayRefuse = true
+		want.mustRefuse = true
+		want.refusesItself = f.name != "http"
 	}
 	if row.kind.namesOne() {
 		want.documents = slices.DeleteFunc(want.documents, func(id string) bool { return id != target })
@@ -197,6 +208,8 @@ func (want expectation) check(k kind, got outcome, changed []string) error {
 		return fmt.Errorf("returned %v, want %v", returned, want.documents)
 	case got.Refusal != "" && !want.mayRefuse:
 		return fmt.Errorf("refused, want %v: %.200s", want.documents, got.Refusal)
+	case want.refusesItself && strings.Contains(got.Refusal, "invalid_parameter"):
+		return fmt.Errorf("left the refusal to the node: %.200s", got.Refusal)
 	case got.Refusal != "":
 		return nil
 	case want.mustRefuse:

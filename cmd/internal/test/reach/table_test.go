@@ -46,6 +46,7 @@ var conditions = []condition{
 	// Several arguments.
 	{"as=ana where=red", "ana1", 0},
 	{"as=ana ids=ana1,ben2", "ana1", 0},
+	{"as=ana owner=ben", "ben1 ben2", onlyReads | mayRefuse},
 	{"owner=ana where=red", "ana1", 0},
 	{"owner=ana ids=ana1,ben2", "ana1", mayRefuse},
 	{"owners=ana,team where=blue", "ana2 team2", onlyReads},
@@ -90,6 +91,33 @@ var conditions = []condition{
 	{"where= owner=ana", "ana1 ana2", mayRefuse},
 	{"created_before= where=red", red, onlyReads | mayRefuse}, // a search form's field that was left empty
 
+	// Empty values inside an argument. A value that begins with a brace or a bracket is JSON.
+	{`where={"session":null}`, none, widens},
+	{`where={"session":null} as=ana`, none, widens},
+	{`where={"session":null} ids=ana1`, none, widens},
+	{`where={"color":"red","session":{"$eq":null}}`, none, widens},
+	{`where={"color":{"$ne":null}}`, none, widens},
+	{`where={"session":{"$in":["s1",null]}}`, none, widens},
+	{`where={"$or":[{"color":"red"},{"$and":[{"session":null}]}]}`, none, widens},
+	{`where={"$not":{"color":null}}`, none, widens},
+	{`where={"$and":[{}]}`, none, widens},
+	{`where={"$and":[{"color":"red"},{}]}`, none, widens},
+	{`where={"color":"red","$or":[{"key":"ana1"},{}]}`, none, widens},
+	{`where={"color":"red","$or":[]}`, none, widens},
+	{`where={"color":"red","key":{"$nin":[]}}`, none, widens},
+	{`where={"color":"red","$not":{"key":{"$in":[]}}}`, none, widens},
+	{`where={"color":{"$ne":""}}`, none, widens},
+	{`where={"color":{"$contains":""}}`, none, widens},
+	{`where={"color":{"$gte":""}}`, none, widens},
+	{`where={"color":""}`, none, 0},
+	{`where={"$or":[{"color":"red"},{"key":{"$in":[]}}]}`, red, 0},
+	{`where={"color":"red","session":{"$exists":false}}`, red, 0},
+	{`ids=[null]`, none, mayRefuse},
+	{`ids=[""]`, none, mayRefuse},
+	{`ids=[[]]`, none, mayRefuse},
+	{`owner={"type":"user","id":null} where=blue`, none, mayRefuse},
+	{`owner={"type":"","id":""} where=blue`, none, mayRefuse},
+
 	// Absent: left out, or null, None, undefined or nil.
 	{"", all, 0},
 	{"owner=null as=ana", "ana1 ana2", 0},
@@ -120,6 +148,7 @@ var uploadConditions = []condition{
 	{"file=:ben2 owner=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana owner=null", "ana:ben2", 0},
+	{"file=:ben2 as=ana owner=ben", none, mayRefuse},
 	{"file=ben:ben2 owner=ana", none, mayRefuse},
 	{"file=ben:ben2 owner=ana force_owner=true", "ana:ben2", warns},
 	{"file=ben:ben2 as=ana", none, mayRefuse},
@@ -305,6 +334,9 @@ var langChainCalls = []call{
 	{"delete", clears, "as forced ids"},
 	{"adelete", clears, "as forced ids"},
 	{"add_texts", stores, "as forced"},
+	{"mdelete", deletesKeys, "ids"},
+	{"delete_keys", deletesKeys, "ids"},
+	{"clear", deletesKeys, "ids"},
 }
 
 var langChainJSCalls = []call{
@@ -330,12 +362,15 @@ var llamaIndexCalls = []call{
 	{"async_add", stores, "as forced"},
 }
 
-// LangGraph sends every operation on a store through batch or abatch. Only searches are tested here, because the other
-// operations derive their document ids from the owner.
+// LangGraph sends every operation on a store through batch or abatch. The other calls are the saver's.
 var langGraphCalls = []call{
 	{"batch", finds, "as forced where"},
 	{"batch (text)", finds, "as forced where"},
 	{"abatch", finds, "as forced where"},
+	{"batch (delete)", deletesKeys, "ids"},
+	{"delete_thread", deletesKeys, "ids"},
+	{"delete_for_runs", deletesKeys, "ids"},
+	{"prune", deletesKeys, "ids"},
 }
 
 // exceptions lists the combinations of call and condition whose expected result differs from the tables above.
@@ -359,11 +394,17 @@ var exceptions = []exception{
 		{"owners= where=blue", blue, 0},
 		{"owner= where=blue", blue, 0},
 		{"ids=", all, 0},
+		{`ids=[null]`, all, 0},
+		{`ids=[""]`, all, 0},
+		{`ids=[[]]`, all, mayRefuse},
 	}},
 
 	// An MCP server that was started with --owner and without --read-owner doesn't let the language model choose
 	// owners.
-	{"mcp", "search", []condition{{"owners=ana,team as=ana", "ana1 ana2", label}}},
+	{"mcp", "search", []condition{
+		{"owners=ana,team as=ana", "ana1 ana2", label},
+		{"as=ana owner=ben", "ana1 ana2", label},
+	}},
 	// The tool read accepts "ids" as a synonym of "id". If both are given, "ids" is treated as an unknown argument.
 	{"mcp", "read", []condition{{"ids=ana1,team2", all, label}}},
 
@@ -400,7 +441,7 @@ var exceptions = []exception{
 	}},
 }
 
-// These calls have no row, because they take no condition on stored documents.
+// These calls have no row, because they take no condition on the six documents, or only run another in a thread.
 const (
 	httpOthers = `syncFolder createDocument listCollections getCollection putCollection reembed reindex`
 	goOthers   = `SyncFolder CreateDocument UpdateDocument Import ImportDocuments NewBulkWriter
@@ -410,7 +451,11 @@ const (
 		Status Members Identity AddMember RemoveMember PromoteMember TransferLeader DrainShard RemoveShard Snapshot
 		Consistency CheckConsistency StartVerification Verification StopVerification StartIDIndexCheck IDIndexCheck
 		Report Activity StartPurge Purge StartBackup Backup Limits SetLimits`
-	clientOthers  = `collection collections close aclose for_owner create open info configure reembed reindex`
+	clientOthers    = `collection collections close aclose for_owner create open info configure reembed reindex`
+	langChainOthers = `mget mset yield_keys add_messages create_schema get_time update exists list_keys
+		acreate_schema aget_time aupdate aexists alist_keys adelete_keys`
+	langGraphOthers = `get_tuple list put put_writes copy_thread get_delta_channel_history get_next_version
+		aget_tuple alist aput aput_writes acopy_thread aget_delta_channel_history adelete_thread adelete_for_runs aprune`
 	snipctlOthers = `collection-create collection-get collection-list collection-update collection-reembed
 		collection-reindex backup bench check completion doctor help limits mcp members purge shards snapshot status
 		token top transfer-leader version wait`

@@ -1,15 +1,24 @@
-"""Makes the vector store's calls for the table in cmd/internal/test/reach."""
+"""Makes the package's calls for the table in cmd/internal/test/reach."""
 
 import sys
+from typing import Any
 
 import snipdb
 from langchain_core.embeddings import DeterministicFakeEmbedding
 from reach_protocol import Request, serve
 
-from langchain_snipdb import SnipdbVectorStore
+from langchain_snipdb import SnipdbByteStore, SnipdbChatMessageHistory, SnipdbRecordManager, SnipdbVectorStore
 
 
 def call(docs: snipdb.Collection, request: Request) -> object:
+    keys: Any = request.options.get("ids")
+    deletions = {
+        "mdelete": lambda: SnipdbByteStore(docs).mdelete(keys),
+        "delete_keys": lambda: SnipdbRecordManager("notes", docs).delete_keys(keys),
+        "clear": lambda: SnipdbChatMessageHistory(keys[0] if keys else keys, docs).clear(),
+    }
+    if request.call in deletions:
+        return deletions[request.call]()
     method = getattr(SnipdbVectorStore(docs, DeterministicFakeEmbedding(size=2)), request.method)
     options = {"filter" if name == "where" else name: value for name, value in request.options.items()}
     if "search" in request.call:
@@ -21,4 +30,6 @@ def call(docs: snipdb.Collection, request: Request) -> object:
     return method(**options)
 
 
-serve(snipdb.Client(sys.argv[1]), call, SnipdbVectorStore)
+serve(
+    snipdb.Client(sys.argv[1]), call, SnipdbVectorStore, SnipdbByteStore, SnipdbRecordManager, SnipdbChatMessageHistory
+)

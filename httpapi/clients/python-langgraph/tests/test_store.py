@@ -1,5 +1,7 @@
 import asyncio
+import json
 from collections.abc import Sequence
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -119,6 +121,45 @@ def test_long_values(store: SnipdbStore) -> None:
     assert len(store.search(("files",), filter={"year": 2026})) == 2
     with pytest.raises(ValueError, match="'k' has 2000009 bytes"):
         store.put(("files",), "k", {"x": "y" * 2_000_000})
+
+
+PRIVATE = {"content": {"level": "private"}}
+NOT_PRIVATE = {"content": {"level": {"$ne": "private"}}}
+
+
+@pytest.mark.parametrize(
+    ("text", "is_cut"),
+    [
+        pytest.param("word " * 12_000, False, id="60 KB"),
+        pytest.param("word " * 280_000, True, id="1.4 MB"),
+        pytest.param(["word"] * 150_000, True, id="a long list"),
+        pytest.param({f"{n}": "word" for n in range(70_000)}, True, id="many fields"),
+        pytest.param(json.loads('{"a":' * 30 + json.dumps("word " * 12_000) + "}" * 30), True, id="deep"),
+    ],
+)
+@pytest.mark.filterwarnings("ignore:.*has no embedder")
+def test_no_filter_is_tested_on_a_cut_value(db: snipdb.Client, name: str, text: object, *, is_cut: bool) -> None:
+    store = SnipdbStore(db.collection(name, embedder=""))
+    store.put(("a",), "k", {"content": {"level": "private", "text": text}})
+    no_text = {"$not": {"content": {"text": {"$exists": True}}}}
+    for query in (None, "word"):
+        assert keys(store.search(("a",), query=query, filter=PRIVATE)) == ["k"]
+        assert keys(store.search(("a",), query=query, filter=NOT_PRIVATE)) == []
+        assert keys(store.search(("a",), query=query, filter={"archived": {"$ne": True}})) == ["k"]
+        assert store.search(("b",), query=query, filter=no_text) == []
+        with pytest.raises(ValueError, match="'k' that is too long") if is_cut else nullcontext():
+            assert store.search(("a",), query=query, filter=no_text) == []
+
+
+def test_filters_see_what_the_last_release_has_cut(db: snipdb.Client, name: str) -> None:
+    docs = db.collection(name, embedder="")
+    value = {"year": 2026, "content": {"level": "private", "text": "word " * 12_000}}
+    metadata = {"namespaces": ["a"], "key": "k", "value": {"year": 2026}, "long": True}
+    old = docs.put("a..k", json.dumps(value), metadata=metadata)
+    store = SnipdbStore(docs)
+    assert store.search(("a",), filter=NOT_PRIVATE) == []
+    [item] = store.search(("a",), filter=PRIVATE)
+    assert (item.value, item.updated_at) == (value, old.updated_at)
 
 
 def test_time_to_live(db: snipdb.Client, name: str) -> None:

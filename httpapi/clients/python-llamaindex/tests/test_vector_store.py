@@ -191,6 +191,14 @@ def test_a_deletion_ignores_no_condition(store: SnipdbVectorStore) -> None:
     assert [node.node_id for node in store.get_nodes()] == ["apple", "lemon"]
 
 
+def test_an_empty_inner_group_is_refused_in_searches(store: SnipdbVectorStore) -> None:
+    filters = MetadataFilters(filters=[MetadataFilters(filters=[], condition=FilterCondition.OR)])
+    with pytest.raises(ValueError, match="inner group"):
+        store.query(VectorStoreQuery([1.0, 0.0], filters=filters))
+    with pytest.raises(ValueError, match="inner group"):
+        store.get_nodes(filters=filters)
+
+
 def test_a_question_has_no_operators(store: SnipdbVectorStore) -> None:
     found = store.query(VectorStoreQuery(query_str="-apple +urgent", mode=VectorStoreQueryMode.TEXT_SEARCH))
     assert found.ids == ["apple"]

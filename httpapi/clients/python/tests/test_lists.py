@@ -117,17 +117,23 @@ def test_a_document_without_its_texts_is_not_put(notes: Any) -> None:
     assert notes.get("a").texts == []
 
 
-@pytest.mark.filterwarnings("error:snipdb")
-def test_a_copy_that_loses_its_vectors_warns(db: Any) -> None:
+def test_a_copy_that_would_lose_its_vectors_is_refused(db: Any) -> None:
     guest = db.collection(f"owners-{uuid4()}", ids="per_owner", embedder="", owner=GUEST)
-    guest.put_many([{"id": "a", "text": "text", "vectors": [1, 0]}, ("b", "no vector")])
+    guest.put("all", "text", vectors=[1, 0])
+    guest.put("some", ["text", "more"], vectors=[[1, 0], None])
+    guest.put("none", "text")
+    originals = [doc.vectors for doc in guest.list(vectors=True)]
     guest.put_many(guest.list())
-    guest.for_owner(BEN).put_many(guest.list(vectors=True))
+    ben = guest.for_owner(BEN)
+    ben.put_many(guest.list(vectors=True))
     db.collection(f"embedded-{uuid4()}", embedder="local").put_many(guest.list())
-    with pytest.warns(RuntimeWarning, match="vectors=True"):
-        guest.for_owner(ANA).put_many(guest.list())
-    with pytest.warns(RuntimeWarning, match="vectors=True"):
-        db.collection(f"other-{uuid4()}", embedder="").put_many(guest.list())
+    for target in (guest.for_owner(ANA), ben, db.collection(f"other-{uuid4()}", embedder="")):
+        with pytest.raises(snipdb.PutManyError, match="vectors=True") as caught:
+            target.put_many(guest.list())
+        assert [error.id for error in caught.value.errors] == ["all", "some"]
+    assert [doc.id for doc in guest.for_owner(ANA).list()] == ["none"]
+    for notes in (guest, ben):
+        assert [doc.vectors for doc in notes.list(vectors=True)] == originals
 
 
 def test_mistaken_calls_say_what_to_do(notes: Any) -> None:

@@ -140,7 +140,11 @@ def test_an_empty_value_reaches_nobody(db: Any, name: str) -> None:
             everybody.count(**{condition: empty})
     with pytest.raises(TypeError, match="where can't be None"):
         everybody.update_many(None, metadata={"n": 2}, owner=A1)
-    assert [*everybody.list()] == before
+    with pytest.raises(TypeError, match=r"'session' is None.*\$exists"):
+        everybody.delete(where={"session": None})
+    with pytest.raises(ValueError, match="folder is empty"):
+        everybody.put_folder("", sync=True, source="notes")
+    assert [*everybody.list({"session": None})] == before
 
 
 RECORDS: dict[str, Callable[[Any, Any], object]] = {
@@ -159,8 +163,8 @@ RECORDS: dict[str, Callable[[Any, Any], object]] = {
 def test_a_record_does_not_choose_its_owner(db: Any, name: str, write: Any) -> None:
     everybody = db.collection(name, ids="per_owner")
     mine = everybody.for_owner(A1)
-    mine.put("x", "old", owner=A2)
-    with pytest.raises(snipdb.Error, match="force_owner=True") as caught:
+    everybody.put("x", "old", owner=A2)
+    with pytest.raises(snipdb.Error, match=r"for_owner.*force_owner=True") as caught:
         write(mine, A2.to_dict())
     assert (caught.value.code, caught.value.outcome, caught.value.id) == ("forbidden", "not_applied", "x")
     assert texts(everybody) == {(A2, "x"): "old"}

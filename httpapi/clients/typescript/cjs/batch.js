@@ -9,9 +9,7 @@ function operationsOf(operations, collection) {
     if (!list?.every((operation) => operation && typeof operation === "object")) {
         throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
     }
-    const converted = list.map((operation) => operationOf(operation, collection));
-    const hadVectors = converted.flatMap(({ id, doc }, i) => doc && list[i]?.op === "put" && (0, documents_js_1.omitsVectors)(list[i]) ? [{ id, owner: doc.owner }] : []);
-    return { converted, hadVectors };
+    return { converted: list.map((operation) => operationOf(operation, collection)), given: list };
 }
 function operationOf(operation, collection) {
     const { op } = operation;
@@ -25,7 +23,7 @@ function operationOf(operation, collection) {
     }
     const { id: givenID, owner, revision, ...given } = { ...(0, options_js_1.accepted)(`${op} in a batch`, operation), op: undefined };
     const id = (0, values_js_1.idOf)(givenID);
-    const target = { id, owner: (0, documents_js_1.ownerOfRecord)(id, owner, collection), if_revision: revision };
+    const target = { id, owner: (0, documents_js_1.writtenOwner)(owner, collection, id), if_revision: revision };
     if (op === "delete")
         return { op: "delete_doc", ...target, missing_ok: !revision };
     if (op === "update")

@@ -3,6 +3,7 @@ Object.defineProperty(exports, "__esModule", { value: true });
 exports.Collection = void 0;
 const batch_js_1 = require("./batch.js");
 const conditions_js_1 = require("./conditions.js");
+const copies_js_1 = require("./copies.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const facts_js_1 = require("./facts.js");
@@ -83,10 +84,10 @@ class Collection {
     }
     async #put(doc, { new: absent, ...options } = {}) {
         const input = (0, documents_js_1.inputOf)(doc, this.#scope);
-        const stored = await (0, writes_js_1.putInput)(this.#scope, input, { absent, ...options });
-        if ((0, documents_js_1.omitsVectors)(doc))
-            await (0, import_js_1.warnOfLostVectors)(this.#scope, [stored], options);
-        return stored;
+        const refusal = await (0, copies_js_1.vectorGuard)(this.#scope, options)(doc, input.id, input.fields.owner);
+        if (refusal)
+            throw refusal;
+        return await (0, writes_js_1.putInput)(this.#scope, input, { absent, ...options });
     }
     async append(id, content, options) {
         const given = this.#accepted(options?.create ? "append with create" : "append", options);
@@ -105,10 +106,16 @@ class Collection {
     }
     async batch(operations, options) {
         const { wait, ...call } = this.#accepted("batch", options);
-        const { converted, hadVectors } = (0, batch_js_1.operationsOf)(operations, this.#scope);
+        const { converted, given } = (0, batch_js_1.operationsOf)(operations, this.#scope);
         const body = { operations: converted };
         if (body.operations.length === 0)
             return [];
+        const refusalOfCopy = (0, copies_js_1.vectorGuard)(this.#scope, { ...call, many: true });
+        for (const [i, { id, doc }] of converted.entries()) {
+            const refusal = doc && (await refusalOfCopy((given[i]), id, doc.owner));
+            if (refusal)
+                throw (0, errors_js_1.amended)(refusal, { operation: i });
+        }
         const putsOrRetitles = converted.some(({ doc, patch }) => doc || patch?.title !== undefined);
         const vectorWait = new waiting_js_1.VectorWait(this.#scope, call, { onlyTexts: !putsOrRetitles });
         try {
@@ -116,7 +123,6 @@ class Collection {
             const reply = await this.#scope.create({ method: "POST", ...request });
             const { headers } = reply;
             (0, scope_js_1.warnOfVectors)(Number(headers.get("X-Snipdb-Reembedded")), Number(headers.get("X-Snipdb-Other-Model")));
-            await (0, import_js_1.warnOfLostVectors)(this.#scope, hadVectors, call);
             await vectorWait.after(reply, converted.map(({ id, owner, doc }) => ({ owner: doc?.owner ?? owner, ids: [id] })));
             return reply.body.results.map(({ id, revision = 0 }) => ({ id, revision }));
         }
@@ -227,7 +233,7 @@ class Collection {
         }
         const queries = hasIDs
             ? [...(0, scope_js_1.inURLs)((0, values_js_1.idsOf)(ids))].map((query) => this.#scope.withOwner(query))
-            : [(0, conditions_js_1.queryOf)(conditions, this.#scope.owner)];
+            : [(0, conditions_js_1.writeQueryOf)(conditions, this.#scope)];
         return await this.#repeat({ method: "DELETE", ...call }, queries, "deleted");
     }
     async updateMany(options, misplaced) {
@@ -237,7 +243,7 @@ class Collection {
         if (!(0, conditions_js_1.selects)(conditions)) {
             throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
         }
-        const query = (0, conditions_js_1.queryOf)(conditions, this.#scope.owner);
+        const query = (0, conditions_js_1.writeQueryOf)(conditions, this.#scope);
         return await this.#repeat({ method: "PATCH", body: (0, documents_js_1.toJSON)({ metadata }), ...call }, [query], "updated");
     }
     async #repeat(request, queries, counter) {

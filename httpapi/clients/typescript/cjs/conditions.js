@@ -5,6 +5,7 @@ exports.conditionsOf = conditionsOf;
 exports.ownersOf = ownersOf;
 exports.confined = confined;
 exports.queryOf = queryOf;
+exports.writeQueryOf = writeQueryOf;
 exports.selectingRead = selectingRead;
 exports.rankingBody = rankingBody;
 exports.exampleOf = exampleOf;
@@ -51,6 +52,30 @@ function queryOf({ where, owner, owners, ...times }, own) {
     for (const [name, value] of Object.entries(one ?? {}))
         query.set(`owner_${name}`, value);
     return query;
+}
+function writeQueryOf({ owner, ...conditions }, target) {
+    const query = queryOf(conditions, (0, documents_js_1.writtenOwner)(owner, target));
+    const filter = query.get("filter") ?? "{}";
+    if (filter !== "{}")
+        refuseEmpty("where", JSON.parse(filter), true);
+    return query;
+}
+function refuseEmpty(name, value, equal) {
+    const refusal = (what) => new TypeError(`snipdb: "${name}" ${what}`);
+    if (value === null)
+        throw refusal(`is null in the filter; ${values_js_1.absentAdvice}`);
+    const isObject = typeof value === "object" && !Array.isArray(value);
+    const isEmpty = isObject ? Object.keys(value).length === 0 : value.length === 0;
+    if (isEmpty && (isObject || !equal || ["$and", "$or"].includes(name))) {
+        throw refusal("has an empty value, which could select too much; give it a value, or leave it out");
+    }
+    if (Array.isArray(value))
+        for (const item of value)
+            refuseEmpty(name, item, equal);
+    for (const [key, item] of isObject ? Object.entries(value) : []) {
+        const keepsEqual = !key.startsWith("$") || ["$and", "$or", "$eq", "$in"].includes(key);
+        refuseEmpty(key, item, equal && keepsEqual);
+    }
 }
 function selectingRead(path, query) {
     if (!query.has("owners"))

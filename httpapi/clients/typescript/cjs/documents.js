@@ -2,7 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.isObject = exports.filterOf = exports.isSameOwner = exports.omitsVectors = exports.maxWriteBytes = void 0;
 exports.inputOf = inputOf;
-exports.ownerOfRecord = ownerOfRecord;
+exports.writtenOwner = writtenOwner;
 exports.fromJSON = fromJSON;
 exports.documentOf = documentOf;
 exports.toJSON = toJSON;
@@ -52,7 +52,7 @@ function timesOfCopy({ snipdbTimes }, fields) {
     const { created_at: createdAt = "", ...times } = snipdbTimes ?? {};
     return Date.parse(createdAt) === Date.parse(fields["created_at"]) ? times : undefined;
 }
-const omitsVectors = ({ snippets = [], vector, vectors }) => !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
+const omitsVectors = ({ content, snippets = [], vector, vectors }) => !vector && !vectors && snippets.some((one) => one.embedded && !one.vector) && content === contentOf(snippets);
 exports.omitsVectors = omitsVectors;
 const readOwners = new WeakMap();
 const keyOf = (owner) => (owner ? `${owner.type.replace(/[%/]/g, encodeURIComponent)}/${owner.id}` : "");
@@ -61,7 +61,7 @@ exports.isSameOwner = isSameOwner;
 function storedOwner(id, doc, target) {
     if (!target?.owner)
         return ownerOf(doc.owner);
-    return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : ownerOfRecord(id, doc.owner, target);
+    return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : writtenOwner(doc.owner, target, id);
 }
 function hasOwnerAsRead({ owner, snipdbOwner, updatedAt }) {
     const key = keyOf(ownerOf(owner));
@@ -70,12 +70,13 @@ function hasOwnerAsRead({ owner, snipdbOwner, updatedAt }) {
         return read.owner === owner && read.key === key;
     return snipdbOwner === key && !Array.isArray(owner);
 }
-function ownerOfRecord(id, given, { owner }) {
+function writtenOwner(given, { owner }, id) {
     const named = ownerOf(given);
     if (!named || !owner || (0, exports.isSameOwner)(named, owner))
         return named ?? owner;
     const detail = `it names another owner, ${keyOf(named)}, but the collection is open for ${keyOf(owner)}. To keep that owner, ` +
-        "use the collection without an owner; to put a record under the collection's owner, open it with forceOwner: true";
+        "use forOwner, or the collection without an owner; to put a record under the collection's owner, open it with " +
+        "forceOwner: true";
     throw new errors_js_1.SnipdbError(detail, { code: "forbidden", status: 403, field: "owner", outcome: "not_applied", id });
 }
 function fromJSON(json) {

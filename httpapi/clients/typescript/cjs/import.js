@@ -1,7 +1,7 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.putMany = putMany;
-exports.warnOfLostVectors = warnOfLostVectors;
+const copies_js_1 = require("./copies.js");
 const documents_js_1 = require("./documents.js");
 const errors_js_1 = require("./errors.js");
 const scope_js_1 = require("./scope.js");
@@ -15,7 +15,7 @@ async function putMany(scope, docs, options) {
     const ids = [];
     const errors = [];
     let waiting = [];
-    const hadVectors = [];
+    const refusalOfCopy = (0, copies_js_1.vectorGuard)(scope, { ...call, many: true });
     let size = 0;
     const sending = { maxChars: Infinity, wait, hasWaited: true };
     await scope.settings.prepare().catch(errors_js_1.failBeforeWrite);
@@ -57,9 +57,12 @@ async function putMany(scope, docs, options) {
             continue;
         }
         const { id, fields, bytes } = input;
+        const refusal = await refusalOfCopy(doc, id, fields.owner).catch(fail);
+        if (refusal) {
+            errors.push(refusal);
+            continue;
+        }
         ids.push(id);
-        if ((0, documents_js_1.omitsVectors)(doc))
-            hadVectors.push({ id, owner: fields.owner });
         if (bytes > documents_js_1.maxWriteBytes) {
             if (waiting.length > 0)
                 await flush();
@@ -82,7 +85,6 @@ async function putMany(scope, docs, options) {
         size += line.length + 1;
     }
     await flush();
-    await warnOfLostVectors(scope, hadVectors, call);
     if (errors.length > 0)
         throw new errors_js_1.PutManyError(errors, errors.length, changed);
     return ids;
@@ -122,24 +124,6 @@ async function importLines(scope, sending, docs, options) {
     const sum = (name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
     (0, scope_js_1.warnOfVectors)(sum("reembedded"), sum("other_model"));
     return results;
-}
-async function warnOfLostVectors(scope, written, { timeout, signal }) {
-    const keyOf = ({ id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
-    const keys = new Set(written.map(keyOf));
-    try {
-        for (const query of (0, scope_js_1.inURLs)(written.map(({ id }) => id))) {
-            const docs = await scope.getMany(query.getAll("id"), { timeout, signal, consistency: "session" });
-            if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded)))
-                continue;
-            if (await scope.settings.embedder({ timeout, signal }))
-                return;
-            return scope.transport.warnOnce(`documents that had vectors are stored in "${scope.name}" without them, and it has no embedder. Before you ` +
-                "delete the originals, read them with { vectors: true } and put them again");
-        }
-    }
-    catch {
-        scope.transport.warnOnce(`can't check that the documents in "${scope.name}" have kept their vectors`);
-    }
 }
 const refusesDocument = (error) => error instanceof errors_js_1.SnipdbError &&
     (error.status === 413 || !["", "not_found", "unauthorized"].includes(error.code)) &&

@@ -34,7 +34,7 @@ export interface SnipdbOptions {
 
 export interface OwnerOptions {
   /**
-   * By default, a record or a file that names another owner than the collection's is refused. `true` stores it under
+   * A write that names another owner than the collection's is refused. `true` stores a record or a file under
    * the collection's owner instead, and makes an option that names another owner a `TypeError`.
    */
   forceOwner?: true | undefined;

@@ -36,6 +36,8 @@ async function putFile(scope, file, options) {
 }
 async function putFolder(scope, folder, options) {
     const { skip, noIgnore, sync, force, replace, wait, timeout, signal } = options;
+    if (folder === "")
+        throw new TypeError('snipdb: folder is empty; for the working directory, write "."');
     if (force && !sync)
         throw new TypeError("snipdb: force needs sync");
     const common = imposed(scope, options);
@@ -108,7 +110,7 @@ async function putFolder(scope, folder, options) {
     return stored;
 }
 function imposed(scope, { owner, metadata, expiresAt, idPrefix, encoding, source }) {
-    const query = (0, conditions_js_1.queryOf)({ owner }, scope.owner);
+    const query = (0, conditions_js_1.queryOf)({}, (0, documents_js_1.writtenOwner)(owner, scope));
     if (idPrefix)
         query.set("id_prefix", idPrefix);
     if (encoding)

@@ -1,10 +1,11 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.isList = exports.idsOf = exports.kindOf = void 0;
+exports.isList = exports.idsOf = exports.kindOf = exports.absentAdvice = void 0;
 exports.jsonOf = jsonOf;
 exports.idOf = idOf;
 exports.revisionOf = revisionOf;
 const maxDepth = 100;
+exports.absentAdvice = "give it a value, or select documents without a field by { $exists: false }";
 function jsonOf(value, path, { filter = false } = {}, depth = 0) {
     const nested = (item, name) => jsonOf(item, path + name, { filter }, depth + 1);
     const refusal = (what) => new TypeError(`snipdb: "${path.slice(0, 200)}" is ${what}`);
@@ -14,7 +15,7 @@ function jsonOf(value, path, { filter = false } = {}, depth = 0) {
         return value;
     if (value === undefined || Number.isNaN(value)) {
         if (filter)
-            throw new TypeError(`snipdb: "${path.split(".").at(-1)}" is ${value} in the filter`);
+            throw new TypeError(`snipdb: "${path.split(".").at(-1)}" is ${value} in the filter; ${exports.absentAdvice}`);
         return value === undefined ? undefined : null;
     }
     if (typeof value === "number" && Number.isFinite(value))

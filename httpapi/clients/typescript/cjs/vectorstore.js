@@ -4,7 +4,6 @@ exports.SnipdbVectorStore = void 0;
 const documents_1 = require("@langchain/core/documents");
 const math_1 = require("@langchain/core/utils/math");
 const vectorstores_1 = require("@langchain/core/vectorstores");
-const documents_js_1 = require("./documents.js");
 const options_js_1 = require("./options.js");
 class SnipdbVectorStore extends vectorstores_1.VectorStore {
     FilterType = {};
@@ -34,7 +33,7 @@ class SnipdbVectorStore extends vectorstores_1.VectorStore {
     }
     async delete(params) {
         const { filter, ...others } = (0, options_js_1.accepted)("SnipdbVectorStore.delete", params);
-        const onlyIDs = !filter || (others.ids && (others.ids.length === 0 || (0, documents_js_1.filterOf)(filter) === "{}"));
+        const onlyIDs = !filter || others.ids?.length === 0;
         await this.#collection.delete(onlyIDs ? others : { ...others, where: filter });
     }
     async similaritySearchVectorWithScore(query, k, filter) {

@@ -1,4 +1,4 @@
-import { inputOf, omitsVectors, ownerOfRecord, toJSON } from "./documents.js";
+import { inputOf, toJSON, writtenOwner } from "./documents.js";
 import { accepted } from "./options.js";
 import { idOf, revisionOf } from "./values.js";
 
@@ -6,8 +6,7 @@ import { idOf, revisionOf } from "./values.js";
 /** @import { Target } from "./documents.js" */
 
 /**
- * Returns the operations of a batch in the API's format. Also returns the documents to be put that were read without
- * their vectors, and so may lose them.
+ * Returns the operations of a batch in the API's format, and as they were given.
  *
  * @param {Iterable<Operation<object>>} operations
  * @param {Target} collection
@@ -18,11 +17,7 @@ export function operationsOf(operations, collection) {
   if (!list?.every((operation) => operation && typeof operation === "object")) {
     throw new TypeError('snipdb: a batch is a list of operations, such as [{ op: "delete", id: "n1" }]');
   }
-  const converted = list.map((operation) => operationOf(operation, collection));
-  const hadVectors = converted.flatMap(({ id, doc }, i) =>
-    doc && list[i]?.op === "put" && omitsVectors(list[i]) ? [{ id, owner: doc.owner }] : [],
-  );
-  return { converted, hadVectors };
+  return { converted: list.map((operation) => operationOf(operation, collection)), given: list };
 }
 
 /**
@@ -47,7 +42,7 @@ function operationOf(operation, collection) {
   }
   const { id: givenID, owner, revision, ...given } = { ...accepted(`${op} in a batch`, operation), op: undefined };
   const id = idOf(givenID);
-  const target = { id, owner: ownerOfRecord(id, owner, collection), if_revision: revision };
+  const target = { id, owner: writtenOwner(owner, collection, id), if_revision: revision };
   if (op === "delete") return { op: "delete_doc", ...target, missing_ok: !revision };
   if (op === "update") return { op: "patch_doc", ...target, patch: toJSON(given) };
   const { fields } = inputOf(/** @type {DocumentInput} */ ({ id, ...given }));

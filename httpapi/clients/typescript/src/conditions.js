@@ -1,7 +1,7 @@
 // Converts the conditions of a call (filter, owners and times) to request parameters. An empty list isn't dropped,
 // which would select every document. It is sent, and the node refuses it.
-import { filterOf, isSameOwner, ownerOf, toJSON } from "./documents.js";
-import { idOf, idsOf, isList } from "./values.js";
+import { filterOf, isSameOwner, ownerOf, toJSON, writtenOwner } from "./documents.js";
+import { absentAdvice, idOf, idsOf, isList } from "./values.js";
 
 /** @import { ExampleOptions, FilterOptions, ID, Owner, OwnerInput, OwnersOptions } from "./index.js" */
 /** @import { Target } from "./documents.js" */
@@ -77,6 +77,41 @@ export function queryOf({ where, owner, owners, ...times }, own) {
   const one = ownerOf(owner) ?? (several ? undefined : own);
   for (const [name, value] of Object.entries(one ?? {})) query.set(`owner_${name}`, value);
   return query;
+}
+
+/**
+ * Returns the query of a deletion or an update by filter. The node judges the filter {}.
+ *
+ * @param {FilterOptions<object>} conditions
+ * @param {Target} target
+ */
+export function writeQueryOf({ owner, ...conditions }, target) {
+  const query = queryOf(conditions, writtenOwner(owner, target));
+  const filter = query.get("filter") ?? "{}";
+  if (filter !== "{}") refuseEmpty("where", JSON.parse(filter), true);
+  return query;
+}
+
+/**
+ * Throws for null and empty filters inside a write's filter. Allows "" and [] only as what a field must equal.
+ *
+ * @param {string} name of the field or the operator
+ * @param {any} value
+ * @param {boolean} equal false below $not, $ne, $contains and the like
+ */
+function refuseEmpty(name, value, equal) {
+  const refusal = (/** @type {string} */ what) => new TypeError(`snipdb: "${name}" ${what}`);
+  if (value === null) throw refusal(`is null in the filter; ${absentAdvice}`);
+  const isObject = typeof value === "object" && !Array.isArray(value);
+  const isEmpty = isObject ? Object.keys(value).length === 0 : value.length === 0;
+  if (isEmpty && (isObject || !equal || ["$and", "$or"].includes(name))) {
+    throw refusal("has an empty value, which could select too much; give it a value, or leave it out");
+  }
+  if (Array.isArray(value)) for (const item of value) refuseEmpty(name, item, equal);
+  for (const [key, item] of isObject ? Object.entries(value) : []) {
+    const keepsEqual = !key.startsWith("$") || ["$and", "$or", "$eq", "$in"].includes(key);
+    refuseEmpty(key, item, equal && keepsEqual);
+  }
 }
 
 /**

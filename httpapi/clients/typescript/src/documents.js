@@ -69,12 +69,12 @@ function timesOfCopy({ snipdbTimes }, fields) {
 }
 
 /**
- * Reports whether a document has stored vectors, but was read without them and hasn't been given new ones.
+ * Reports whether a document has stored vectors, but was read without them and has neither new ones nor a new text.
  *
  * @param {{ content?: unknown, snippets?: Snippet[], vector?: unknown, vectors?: unknown }} doc
  */
-export const omitsVectors = ({ snippets = [], vector, vectors }) =>
-  !vector && !vectors && snippets.length > 0 && snippets.every((snippet) => snippet.embedded && !snippet.vector);
+export const omitsVectors = ({ content, snippets = [], vector, vectors }) =>
+  !vector && !vectors && snippets.some((one) => one.embedded && !one.vector) && content === contentOf(snippets);
 
 /**
  * Remembers the owner with which each document was read: the owner object, and its `keyOf` at that time. Comparing
@@ -104,7 +104,7 @@ export const isSameOwner = (one, other) => keyOf(one) === keyOf(other);
  */
 function storedOwner(id, doc, target) {
   if (!target?.owner) return ownerOf(doc.owner);
-  return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : ownerOfRecord(id, doc.owner, target);
+  return target.forceOwner || hasOwnerAsRead(doc) ? target.owner : writtenOwner(doc.owner, target, id);
 }
 
 /**
@@ -121,19 +121,20 @@ function hasOwnerAsRead({ owner, snipdbOwner, updatedAt }) {
 }
 
 /**
- * Returns the owner that applies to a record. Throws if the record and the collection name different owners, with the
- * error that a node gives to an owner's token.
+ * Returns the owner of what a call writes. Throws if the call or its record names another owner than the collection's,
+ * with the error that a node gives to an owner's token.
  *
- * @param {string} id
- * @param {OwnerInput | undefined} given the owner that the record names
+ * @param {OwnerInput | undefined} given
  * @param {Target} target
+ * @param {string} [id] of the record
  */
-export function ownerOfRecord(id, given, { owner }) {
+export function writtenOwner(given, { owner }, id) {
   const named = ownerOf(given);
   if (!named || !owner || isSameOwner(named, owner)) return named ?? owner;
   const detail =
     `it names another owner, ${keyOf(named)}, but the collection is open for ${keyOf(owner)}. To keep that owner, ` +
-    "use the collection without an owner; to put a record under the collection's owner, open it with forceOwner: true";
+    "use forOwner, or the collection without an owner; to put a record under the collection's owner, open it with " +
+    "forceOwner: true";
   throw new SnipdbError(detail, { code: "forbidden", status: 403, field: "owner", outcome: "not_applied", id });
 }
 

@@ -1,7 +1,8 @@
 // putMany, which sends documents as the lines of imports.
-import { inputOf, maxWriteBytes, omitsVectors } from "./documents.js";
+import { vectorGuard } from "./copies.js";
+import { inputOf, maxWriteBytes } from "./documents.js";
 import { PutManyError, SnipdbError, afterChanges, amended, errorOf, failBeforeWrite } from "./errors.js";
-import { inURLs, warnOfVectors } from "./scope.js";
+import { warnOfVectors } from "./scope.js";
 import { retryOf } from "./transport.js";
 import { VectorWait } from "./waiting.js";
 import { putInput } from "./writes.js";
@@ -32,7 +33,7 @@ export async function putMany(scope, docs, options) {
   const errors = [];
   /** @type {Line[]} */
   let waiting = [];
-  const hadVectors = [];
+  const refusalOfCopy = vectorGuard(scope, { ...call, many: true });
   let size = 0;
   /** @type {Sending} */
   const sending = { maxChars: Infinity, wait, hasWaited: true };
@@ -70,8 +71,12 @@ export async function putMany(scope, docs, options) {
       continue;
     }
     const { id, fields, bytes } = input;
+    const refusal = await refusalOfCopy(doc, id, fields.owner).catch(fail);
+    if (refusal) {
+      errors.push(refusal);
+      continue;
+    }
     ids.push(id);
-    if (omitsVectors(doc)) hadVectors.push({ id, owner: fields.owner });
     if (bytes > maxWriteBytes) {
       // Send a large document as a separate put, which gets a longer timeout.
       if (waiting.length > 0) await flush();
@@ -91,7 +96,6 @@ export async function putMany(scope, docs, options) {
     size += line.length + 1;
   }
   await flush();
-  await warnOfLostVectors(scope, hadVectors, call);
   if (errors.length > 0) throw new PutManyError(errors, errors.length, changed);
   return ids;
 }
@@ -150,33 +154,6 @@ async function importLines(scope, sending, docs, options) {
   const sum = (/** @type {string} */ name) => results.reduce((count, result) => count + (result[name] ?? 0), 0);
   warnOfVectors(sum("reembedded"), sum("other_model"));
   return results;
-}
-
-/**
- * Warns if documents that were read without their vectors, and then put, now have none. A document that is written over
- * its original keeps the stored vectors, but a copy has none. Only reading the documents back shows which has happened.
- *
- * @param {Scope} scope
- * @param {{ id: string, owner?: Owner }[]} written
- * @param {CallOptions} options
- */
-export async function warnOfLostVectors(scope, written, { timeout, signal }) {
-  const keyOf = (/** @type {typeof written[0]} */ { id, owner }) => JSON.stringify([id, owner?.type, owner?.id]);
-  const keys = new Set(written.map(keyOf));
-  try {
-    for (const query of inURLs(written.map(({ id }) => id))) {
-      const docs = await scope.getMany(query.getAll("id"), { timeout, signal, consistency: "session" });
-      if (!docs.some((doc) => keys.has(keyOf(doc)) && doc.snippets.some(({ embedded }) => !embedded))) continue;
-      if (await scope.settings.embedder({ timeout, signal })) return;
-      return scope.transport.warnOnce(
-        `documents that had vectors are stored in "${scope.name}" without them, and it has no embedder. Before you ` +
-          "delete the originals, read them with { vectors: true } and put them again",
-      );
-    }
-  } catch {
-    // The write has succeeded, and must not seem to have failed.
-    scope.transport.warnOnce(`can't check that the documents in "${scope.name}" have kept their vectors`);
-  }
 }
 
 /**

@@ -3,6 +3,8 @@
 
 const maxDepth = 100; // levels; only a value that contains itself has more
 
+export const absentAdvice = "give it a value, or select documents without a field by { $exists: false }";
+
 /**
  * Returns a value as snipdb stores it, or throws a TypeError with the path of what JSON can't hold. NaN becomes null
  * and undefined is left out, except in a filter: without the field, that would match other documents.
@@ -20,7 +22,7 @@ export function jsonOf(value, path, { filter = false } = {}, depth = 0) {
   if (depth > maxDepth) throw refusal("nested too deeply, or contains itself");
   if (value === null || typeof value === "string" || typeof value === "boolean") return value;
   if (value === undefined || Number.isNaN(value)) {
-    if (filter) throw new TypeError(`snipdb: "${path.split(".").at(-1)}" is ${value} in the filter`);
+    if (filter) throw new TypeError(`snipdb: "${path.split(".").at(-1)}" is ${value} in the filter; ${absentAdvice}`);
     return value === undefined ? undefined : null;
   }
   if (typeof value === "number" && Number.isFinite(value)) return value;

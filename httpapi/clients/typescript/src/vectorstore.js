@@ -1,7 +1,6 @@
 import { Document } from "@langchain/core/documents";
 import { maximalMarginalRelevance } from "@langchain/core/utils/math";
 import { VectorStore } from "@langchain/core/vectorstores";
-import { filterOf } from "./documents.js";
 import { accepted } from "./options.js";
 
 /**
@@ -62,8 +61,8 @@ export class SnipdbVectorStore extends VectorStore {
   /** @param {DeleteParams} params */
   async delete(params) {
     const { filter, ...others } = accepted("SnipdbVectorStore.delete", params);
-    // Collection.delete refuses ids together with a filter, so leave out a filter that makes no difference.
-    const onlyIDs = !filter || (others.ids && (others.ids.length === 0 || filterOf(filter) === "{}"));
+    // Collection.delete refuses ids together with a filter, so leave the filter out if there are no ids to delete.
+    const onlyIDs = !filter || others.ids?.length === 0;
     await this.#collection.delete(onlyIDs ? others : { ...others, where: filter });
   }
 

@@ -120,18 +120,25 @@ withDocuments("a document without its texts is not put, unless it has none", 1, 
   assert.deepEqual(await notes.forOwner(["user", "ana"]).putMany(notes.list()), ["0", "empty"]);
 });
 
-test("a copy that loses its vectors warns", withNodes, async (t) => {
-  const warn = t.mock.method(console, "warn", () => {});
+test("a copy that would lose its vectors is refused", withNodes, async () => {
   const guest = db.collection(`lists-${randomUUID()}`, { owner: ["user", "guest"], ids: "per_owner", embedder: "" });
-  await guest.putMany([{ id: "a", content: "text", vector: [1, 0] }, { id: "b", content: "no vector" }]);
+  await guest.putMany([
+    { id: "a", content: "text", vector: [1, 0] },
+    { id: "b", content: "no vector" },
+    { id: "c", content: ["text", "more"], vectors: [[1, 0], undefined] },
+  ]);
+  const doc = await guest.get("a");
+  await guest.put(doc);
   await guest.putMany(guest.list());
   await guest.forOwner(["user", "ben"]).putMany(guest.list({ vectors: true }));
   await db.collection(`lists-${randomUUID()}`, { embedder: "local" }).putMany(guest.list());
-  assert.equal(warn.mock.callCount(), 0);
-  const account = () => new Snipdb({ endpoints }).collection(guest.name, { owner: ["user", randomUUID()] });
-  const doc = await guest.get("a");
-  await account().putMany(guest.list());
-  await account().put(doc);
-  await account().batch([{ ...doc, op: "put", revision: undefined }]);
-  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[0].includes("vectors: true")), [true, true, true]);
+  const ana = guest.forOwner(["user", "ana"]);
+  const refusal = /vectors: true/;
+  for (const target of [ana, db.collection(`lists-${randomUUID()}`, { embedder: "" })]) {
+    await assert.rejects(target.putMany(guest.list()), refusal);
+    await assert.rejects(target.put(doc), refusal);
+    await assert.rejects(target.batch([{ ...doc, op: "put", revision: undefined }]), refusal);
+    assert.deepEqual(await Array.fromAsync(target.list(), ({ id }) => id), ["b"]);
+  }
+  assert.deepEqual([...(await guest.get("a", { vectors: true })).snippets[0].vector], [1, 0]);
 });

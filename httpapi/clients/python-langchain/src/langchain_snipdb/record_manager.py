@@ -68,7 +68,7 @@ class SnipdbRecordManager(RecordManager):
         group_ids: Sequence[str] | None = None,
         limit: int | None = None,
     ) -> list[str]:
-        times = {name: value for name, value in (("$lt", before), ("$gt", after)) if value}
+        times = {name: value for name, value in (("$lt", before), ("$gt", after)) if value is not None}
         where: dict[str, Any] = self._where | ({"time": times} if times else {})
         if group_ids is not None:
             where["group"] = {"$in": list(group_ids)}

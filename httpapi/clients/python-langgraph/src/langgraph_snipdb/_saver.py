@@ -211,6 +211,8 @@ class SnipdbSaver(BaseCheckpointSaver[int]):
             self._docs.delete(owner=self._owner(thread_id))
 
     def delete_for_runs(self, run_ids: Sequence[str]) -> None:
+        if None in run_ids:  # it would select every checkpoint that has no run id
+            raise TypeError("run_ids can't contain None")
         self._delete(self._list(None, {"metadata.run_id": {"$in": [*run_ids]}}))
 
     def copy_thread(self, source_thread_id: str, target_thread_id: str) -> None:

@@ -31,11 +31,12 @@ from langgraph.store.base import (
 )
 
 from ._collections import of_owner, refuse_asynchronous
+from ._cuts import compared_fields, fitted, is_cut
 from ._namespaces import Namespaces, has_path, path_of
 
 MAX_ID = 256  # bytes
 MAX_VALUE = 1_500_000  # bytes of an item as JSON, so that it fits into one write
-LONG = 50_000  # bytes; a larger value doesn't fit into the metadata
+LONG = 50_000  # bytes; a larger value is stored, and searched, as the document's texts
 PART = 250_000  # characters of a text, which has at most 1 MiB
 EXCERPT = 200  # characters of an embedded text that a long item stores with the vector
 REFRESH = 0.99  # a read extends an item's TTL only if less than this share of it is left, which saves writes
@@ -170,7 +171,8 @@ class SnipdbStore(BaseStore):
         if size > MAX_VALUE:
             raise ValueError(f"the item {op.key!r} has {size} bytes, and may have {MAX_VALUE}. Split it.")
         if size > LONG:
-            metadata |= {"value": _short(value), "long": True} | ({} if texts else {"hidden": True})
+            metadata["value"], metadata["cut"] = fitted(value)
+            metadata |= {"long": True} | ({} if texts else {"hidden": True})
             parts = [whole[i : i + PART] for i in range(0, len(whole), PART)]
             if self.embeddings:  # the value's texts come first, and then one for each vector
                 metadata["parts"] = len(parts)
@@ -196,7 +198,7 @@ class SnipdbStore(BaseStore):
         return {
             "namespace": tuple(about["namespaces"][-1].split(".")),
             "key": about["key"],
-            "value": json.loads("".join(doc.texts[: about.get("parts")])) if "long" in about else about["value"],
+            "value": _value(doc),
             "created_at": doc.created_at,
             "updated_at": written,
         }
@@ -205,9 +207,12 @@ class SnipdbStore(BaseStore):
         if op.limit == 0:
             return []
         wanted = snipdb.json_value(op.filter, "filter", allow_missing=False)
-        where = {} if wanted in (None, {}) else _conditions("value", wanted)
-        if op.namespace_prefix:
-            where["namespaces"] = ".".join(op.namespace_prefix)
+        where: dict[str, Any] = {"namespaces": ".".join(op.namespace_prefix)} if op.namespace_prefix else {}
+        if wanted not in (None, {}):
+            conditions = _conditions("value", wanted)
+            cut = is_cut({*compared_fields(conditions)})
+            self._refuse_cut_items(where | cut)
+            where |= {"$and": [conditions], "$not": cut}  # such an item may be written meanwhile
         if not op.query:
             docs = list(self._docs.list(where, order="-updated_at", limit=op.offset + op.limit))[op.offset :]
             return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in docs]
@@ -221,6 +226,29 @@ class SnipdbStore(BaseStore):
             for hit in hits
             if (doc := found.get((hit.owner, hit.id)))
         ]
+
+    def _refuse_cut_items(self, where: dict[str, Any]) -> None:
+        """Raise ValueError for an item that matches `where`, because a search's filter can't be tested on it.
+
+        An item of an older release first gets the metadata that it would get today, which is usually complete.
+        """
+        for doc in self._docs.list(where, texts=False):
+            docs = of_owner(self._docs, doc.owner)
+            key = doc.metadata["key"]
+            if "cut" not in doc.metadata:
+                try:
+                    docs.update(doc.id, _refitted)
+                except snipdb.Error as error:
+                    if error.code != "not_found":
+                        error.add_note(
+                            f"An older release has stored {key!r}. Repeat the search with a token that writes."
+                        )
+                        raise
+            if docs.get([doc.id], where=where, texts=False):
+                raise ValueError(
+                    f"the filter names a field of the item {key!r} that is too long or too deeply nested to compare. "
+                    "Filter by other fields, or split the item"
+                )
 
     def _namespaces(self, op: ListNamespacesOp) -> list[tuple[str, ...]]:
         conditions = op.match_conditions or ()
@@ -262,9 +290,16 @@ def _refreshed(doc: snipdb.Document) -> dict[str, Any]:
     return {"expires_at": _in(doc.metadata["ttl"]), "metadata": {"written_at": written}}
 
 
-def _short(value: dict[str, Any]) -> dict[str, Any]:
-    """Return the part of a long value that filters compare."""
-    return {name: field for name, field in value.items() if len(json.dumps(field)) <= LONG / max(len(value), 50)}
+def _value(doc: snipdb.Document) -> Any:
+    about = doc.metadata
+    return json.loads("".join(doc.texts[: about.get("parts")])) if "long" in about else about["value"]
+
+
+def _refitted(doc: snipdb.Document) -> dict[str, Any] | None:
+    if "cut" in doc.metadata or "long" not in doc.metadata:  # it was written again meanwhile
+        return None
+    value, cut = fitted(_value(doc))
+    return {"metadata": {"value": value, "cut": cut, "written_at": doc.metadata.get("written_at") or doc.updated_at}}
 
 
 def _conditions(field: str, wanted: object) -> dict[str, Any]:

@@ -48,6 +48,7 @@ OPERATORS = {
     FilterOperator.CONTAINS: "$contains",
     FilterOperator.TEXT_MATCH: "$contains",
 }
+EQUALITIES = (FilterOperator.EQ, FilterOperator.IN, FilterOperator.ANY)
 MAX_HITS = 1000  # of a search
 MMR_CANDIDATES = 100  # at least, unless the query says how many
 MMR_PREFETCH_FACTOR = 4  # candidates for each hit, as in LlamaIndex's other stores
@@ -116,6 +117,8 @@ class SnipdbVectorStore(BasePydanticVectorStore):
         _check_unknown("delete_nodes", unknown, deletes_all=deletes_all)
         if deletes_all and (node_ids, filters) != (..., ...):
             raise TypeError("node_ids or filters must select nodes. To delete all nodes, call clear()")
+        if wanted is not None:
+            _refuse_empty(wanted, negated=False)
         if ids is not None and wanted is None:
             self._collection.delete(ids)
             return
@@ -215,6 +218,22 @@ def _check_unknown(call: str, unknown: dict[str, Any], *, deletes_all: bool) -> 
             warnings.warn(f"snipdb: {call} has no argument {name!r}, and ignores it", RuntimeWarning, stacklevel=3)
 
 
+def _refuse_empty(filters: MetadataFilters, *, negated: bool) -> None:
+    """Refuse what could widen a deletion, as Collection.delete does. That call doesn't see the filters."""
+    if not filters.filters:
+        raise ValueError("the filters of a deletion have an empty group. Give it a filter, or leave it out")
+    negated |= filters.condition == FilterCondition.NOT
+    for part in filters.filters:
+        if isinstance(part, MetadataFilters):
+            _refuse_empty(part, negated=negated)
+        elif part.operator != FilterOperator.IS_EMPTY:
+            values = [part.value, *part.value] if isinstance(part.value, list) else [part.value]
+            if None in values:
+                raise TypeError(f"the filter on {part.key!r} has None. Give it a value, or use IS_EMPTY for $exists")
+            if (negated or part.operator not in EQUALITIES) and ("" in values or [] in values):
+                raise ValueError(f"the filter on {part.key!r} has an empty value, which could select too much")
+
+
 def _score(hit: snipdb.Hit, query: VectorStoreQuery) -> float:
     """Return a number that cutoffs can compare: the cosine for every metric, or with words snipdb's relevance."""
     if query.mode not in BY_VECTOR:
@@ -239,6 +258,8 @@ def _where(filters: MetadataFilters | None) -> dict[str, Any]:
     """Return LlamaIndex's filters as snipdb's."""
     if filters is None or not filters.filters:
         return {}
+    if any(isinstance(part, MetadataFilters) and not part.filters for part in filters.filters):
+        raise ValueError("an inner group of the filters is empty, so it would match all nodes. Leave it out")
     parts = [_where(part) if isinstance(part, MetadataFilters) else _condition(part) for part in filters.filters]
     if filters.condition == FilterCondition.OR:
         return {"$or": parts}

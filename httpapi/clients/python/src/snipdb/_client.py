@@ -321,9 +321,9 @@ class _Client[H, C]:
         collection is created. With create_collection=False, only `create` creates it, and a write to a missing
         collection is the error "not_found".
 
-        A record or a file that names another owner is refused. A call's own arguments, such as `owners`, may name
-        others. With force_owner=True, such an argument raises ValueError, and such a record or file is stored under the
-        collection's owner.
+        A write, a record or a file that names another owner is refused. Only a read may name others, as in `owners`.
+        With force_owner=True, any argument that names another owner raises ValueError, and such a record or file is
+        stored under the collection's owner.
         """
         settings = {
             "embedder": embedder,

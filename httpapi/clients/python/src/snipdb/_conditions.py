@@ -2,10 +2,10 @@
 
 A condition is absent only if the caller has omitted it. None often comes from a lookup that has failed, and ignoring it
 would select other owners' documents, so it is refused. An empty list is sent, and the node refuses it. Only a read
-takes None for its filter and its times.
+takes None for its filter, inside its filter, and for its times.
 
-The parameter `own` is the owner of the collection, which applies unless the call names others. If it is a
-ForcedOwner, naming others is an error.
+The parameter `own` is the owner of the collection. A read may name others, unless `own` is a ForcedOwner. A write may
+not, because its arguments may be the fields of a record.
 """
 
 import json
@@ -18,6 +18,7 @@ from typing import Any
 
 from ._calls import quoted, to_json
 from ._data import ForcedOwner, Id, Owner, as_ids, as_owner, owner_json
+from ._errors import Error
 from ._settings import given
 from ._values import identifier, json_value
 
@@ -53,6 +54,19 @@ def allowed_owner(owner: OwnerPair | Omitted, own: Owner | None) -> Owner | None
 def chosen_owner(owner: OwnerPair | Omitted, own: Owner | None) -> Owner | None:
     """Return the owner that the call names, or else the collection's owner."""
     return allowed_owner(owner, own) or own
+
+
+def written_owner(owner: OwnerPair | Omitted, own: Owner | None, id: str = "") -> Owner | None:
+    """Return the owner of what a call writes. Refuse another than the collection's, as nodes do for its token."""
+    named = chosen_owner(owner, own)
+    if own not in (None, named):
+        raise Error(
+            f"the call or the record names {named!r}, but the collection has {own!r}. To write for the former, use "
+            "for_owner, or the collection without an owner. Otherwise remove its owner; put_many also ignores it if "
+            "you open the collection with force_owner=True",
+            code="forbidden", outcome="not_applied", status=403, field="owner", id=id,
+        )  # fmt: skip
+    return named
 
 
 def is_forced(force_owner: object) -> bool:
@@ -127,11 +141,31 @@ def write_query(
 
     A read drops the empty filter {}. A write sends it for the node to judge: it may come from an unset variable.
     """
-    named = allowed_owner(owner, own)
+    one = written_owner(owner, own)
     query = time_conditions(**{name: stated(name, time) for name, time in times.items()})
     if (conditions := stated("where", where)) is not None:
-        query["filter"] = to_json(where_json(conditions))
-    return owner_query(named or own) | query if named or query else None
+        if conditions := where_json(conditions):
+            _refuse_empty("where", conditions, equal=True)
+        query["filter"] = to_json(conditions)
+    return owner_query(one) | query if query or owner is not ... else None
+
+
+def _refuse_empty(name: str, value: object, *, equal: bool) -> None:
+    """Refuse None and empty filters inside a write's filter. Allow "" and [] only as what a field must equal."""
+    if value is None:
+        raise TypeError(
+            f"{name!r} is None in the filter. Give it a value, or select documents without a field by "
+            '{"$exists": False}'
+        )
+    if value == {} or (value in ("", []) and (not equal or name in ("$and", "$or"))):
+        raise ValueError(f"{name!r} has an empty value, which could select too much. Give it a value, or leave it out")
+    if isinstance(value, list):
+        for item in value:
+            _refuse_empty(name, item, equal=equal)
+    elif isinstance(value, dict):
+        for key, item in value.items():
+            keeps_equal = not key.startswith("$") or key in ("$and", "$or", "$eq", "$in")
+            _refuse_empty(key, item, equal=equal and keeps_equal)
 
 
 def time_conditions(

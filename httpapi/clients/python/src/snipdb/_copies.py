@@ -1,9 +1,38 @@
-"""Preserves the timestamps of a document that is copied."""
+"""Preserves the timestamps and the vectors of a document that is copied."""
 
 from contextlib import suppress
 
-from ._data import parse_time
+from ._calls import Steps
+from ._data import Document, as_owner, omits_vectors, parse_time
+from ._errors import Error
+from ._scope import Scope
 from ._values import json_value
+
+
+class VectorGuard:
+    """Finds the Documents of one call whose copies would lose the vectors that the program has made."""
+
+    def __init__(self, scope: Scope) -> None:
+        self._scope = scope
+        self._embedder: str | None = None
+
+    def refusal(self, doc: Document, id: str) -> Steps[Error | None]:
+        if not omits_vectors(doc):
+            return None
+        scope = self._scope
+        if self._embedder is None:
+            self._embedder = yield from scope._settings.embedder()
+        if self._embedder:
+            return None
+        owner = as_owner(doc.owner or None)
+        level = scope._cluster.consistency_in_writes
+        if scope.owner in (None, owner) and (yield from scope.for_owner(owner).get(id, consistency=level)):
+            return None  # a document that is written over its original keeps the stored vectors
+        return Error(
+            "the copy would lose its vectors, because the document was read without them and the collection has no "
+            'embedder. Read it with vectors=True, or to copy only its texts, put {"id": …, "text": …}',
+            code="invalid_field", outcome="not_applied", status=422, field="vectors", id=id,
+        )  # fmt: skip
 
 
 def times_of_copy(original_times: object, created_at: object) -> dict[str, str]:

@@ -309,6 +309,15 @@ class _UnreadTexts(list[str]):
     """
 
 
+class _PartlyEmbeddedTexts(list[str]):
+    """Marks the `texts` of a Document if only some of them have vectors, which `embedded` can't show."""
+
+
+def omits_vectors(doc: Document) -> bool:
+    """Report whether a Document has stored vectors, but was read without them and hasn't been given new ones."""
+    return doc.vectors is None and (doc.embedded or isinstance(doc.texts, _PartlyEmbeddedTexts))
+
+
 def as_texts(value: object) -> list[str]:
     """Take one text, or several."""
     if isinstance(value, _UnreadTexts) and not value:
@@ -463,6 +472,10 @@ def parse_time(text: str | None) -> datetime | None:
 def document(raw: Mapping[str, Any]) -> Document:
     found = raw.get("snippets") or []
     unread = not found and raw.get("snippet_count")
+    texts = [snippet["content"] for snippet in found]
+    embedded = {snippet["embedded"] for snippet in found}
+    if embedded == {True, False}:
+        texts = _PartlyEmbeddedTexts(texts)
     vectors = None
     if any("vector_base64" in snippet for snippet in found):
         vectors = [_read_vector(s) if "vector_base64" in s else None for s in found]
@@ -471,12 +484,12 @@ def document(raw: Mapping[str, Any]) -> Document:
     times = {name: raw[name] for name in ("renewed_at", "saved_at") if name in raw}
     return Document(
         id=raw["id"],
-        texts=_UnreadTexts() if unread else [snippet["content"] for snippet in found],
+        texts=_UnreadTexts() if unread else texts,
         title=raw.get("title", ""),
         metadata=raw.get("metadata") or {},
         owner=_read_owner(raw, created_at, updated_at),
         vectors=vectors,
-        embedded=bool(found) and all(snippet["embedded"] for snippet in found),
+        embedded=embedded == {True},
         revision=raw["revision"],
         created_at=created_at,
         updated_at=updated_at,

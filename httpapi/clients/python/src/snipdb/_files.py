@@ -84,6 +84,8 @@ def walk(
 
 def source_of(folder: str | os.PathLike[str]) -> str:
     """Return the name that `snipctl import` gives to a folder as a source: its absolute path, with links unresolved."""
+    if folder == "":  # it would mean the working directory, whose sync could delete another folder's documents
+        raise ValueError('folder is empty. For the working directory, write "."')
     return os.path.abspath(folder).encode(errors="replace").decode()  # noqa: PTH100
 
 

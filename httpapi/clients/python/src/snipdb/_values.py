@@ -41,7 +41,7 @@ def json_value(value: object, field: str = "value", *, allow_missing: bool = Tru
         if isinstance(simple, list):
             return [convert(item, f"{path}[{i}]", depth + 1) for i, item in enumerate(simple)]
         if simple is None and not allow_missing:
-            raise ValueError(f"{path} is {value!r}, a missing value. To match null, write None")
+            raise ValueError(f"{path} is {value!r}, a missing value. To match a missing field, use $exists")
         return simple
 
     return convert(value, field, 0)
