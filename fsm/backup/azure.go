@@ -123,7 +123,7 @@ func openAzure(_ context.Context, name string, query url.Values, stall time.Dura
 func (a azureAccount) open(account, name string, stall time.Duration) (*blockblob.Client, error) {
 	options := &blockblob.ClientOptions{}
 	options.PerCallPolicies = []policy.Policy{azureRouter{}}
-	options.Transport = watchdog{http.DefaultClient.Do, stall}
+	options.Transport = watchdog{withoutRedirects(nil).Do, stall}
 	hasSharedKey := a.name != "" && a.key != ""
 	if !hasSharedKey && a.sasToken == "" && a.connection != "" {
 		return blockblob.NewClientFromConnectionString(a.connection, name, "", options)

@@ -22,9 +22,12 @@ const (
 	fileMode = 0o600
 )
 
+var errIncompleteList = errors.New("the store has sent a list of objects that may be incomplete")
+
 // bucket is where a store's objects are.
 type bucket interface {
-	// list returns all objects whose key begins with the prefix, which ends in a slash, sorted by key.
+	// list returns all objects whose key begins with the prefix, which ends in a slash, sorted by key. It fails if
+	// the list may be incomplete.
 	list(ctx context.Context, prefix string) ([]object, error)
 	// open reads an object from an offset on. It returns fs.ErrNotExist if there is no such object.
 	open(ctx context.Context, key string, offset int64) (io.ReadCloser, error)
@@ -158,34 +161,42 @@ type folder struct{ dir string }
 
 func (f folder) path(key string) string { return filepath.Join(f.dir, filepath.FromSlash(key)) }
 
+// list follows symbolic links, as open and put do. A broken link is an error, because its volume may not be mounted.
 func (f folder) list(ctx context.Context, prefix string) ([]object, error) {
-	var all []object
-	err := filepath.WalkDir(f.path(prefix), func(path string, e fs.DirEntry, err error) error {
-		if ctx.Err() != nil { // a large folder on a network share takes long to list
-			return ctx.Err()
+	return f.appendObjects(ctx, nil, strings.TrimSuffix(prefix, "/"))
+}
+
+// appendObjects appends the file with a key, or all files below it if it is a directory.
+func (f folder) appendObjects(ctx context.Context, all []object, key string) ([]object, error) {
+	if ctx.Err() != nil { // a large folder on a network share takes long to list
+		return nil, ctx.Err()
+	}
+	info, err := os.Stat(f.path(key))
+	if errors.Is(err, fs.ErrNotExist) {
+		if _, notLink := os.Readlink(f.path(key)); notLink != nil {
+			return all, nil // never written, or removed meanwhile
 		}
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil // never written, or removed meanwhile
-		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !info.IsDir() {
+		return append(all, object{key: key, size: info.Size(), modified: info.ModTime()}), nil
+	}
+	entries, err := os.ReadDir(f.path(key))
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
 		// Only root can read the lost+found of a volume that is mounted at one of the store's folders.
-		if err == nil && e.IsDir() && e.Name() == "lost+found" {
-			return filepath.SkipDir
+		if e.Name() == "lost+found" {
+			continue
 		}
-		if err != nil || e.IsDir() {
-			return err
+		if all, err = f.appendObjects(ctx, all, key+"/"+e.Name()); err != nil {
+			return nil, err
 		}
-		info, err := e.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		key, err := filepath.Rel(f.dir, path)
-		all = append(all, object{key: filepath.ToSlash(key), size: info.Size(), modified: info.ModTime()})
-		return err
-	})
-	return all, err
+	}
+	return all, nil
 }
 
 func (f folder) open(_ context.Context, key string, offset int64) (io.ReadCloser, error) {

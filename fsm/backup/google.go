@@ -49,7 +49,7 @@ func openGoogle(ctx context.Context, name string, query url.Values, stall time.D
 	if zonal, _ := strconv.ParseBool(take(query, "zonal")); zonal {
 		return nil, errors.New("a zonal bucket can't have backups; take one of another storage class")
 	}
-	b := &googleBucket{client: watchdog{http.DefaultClient.Do, stall}, name: name, pause: time.Second}
+	b := &googleBucket{client: watchdog{withoutRedirects(nil).Do, stall}, name: name, pause: time.Second}
 	if emulator := os.Getenv("STORAGE_EMULATOR_HOST"); emulator != "" {
 		if !strings.Contains(emulator, "://") {
 			emulator = "http://" + emulator
@@ -89,8 +89,7 @@ func openGoogle(ctx context.Context, name string, query url.Values, stall time.D
 		return nil, fmt.Errorf("universe_domain is %s, and the credentials are for %s", universe, domain)
 	}
 	b.host = "https://storage." + domain
-	authorized := &http.Client{Transport: &oauth2.Transport{Source: credentials.TokenSource}}
-	b.client.send = authorized.Do
+	b.client.send = withoutRedirects(&oauth2.Transport{Source: credentials.TokenSource}).Do
 	return b, nil
 }
 
@@ -151,13 +150,14 @@ func refusal(response *http.Response) error {
 
 func (b *googleBucket) list(ctx context.Context, prefix string) ([]object, error) {
 	var all []object
-	query := url.Values{"prefix": {prefix}, "fields": {"nextPageToken,items(name,size,updated)"}}
+	query := url.Values{"prefix": {prefix}, "fields": {"kind,nextPageToken,items(name,size,updated)"}}
 	for {
 		response, err := b.call(ctx, http.MethodGet, strings.TrimSuffix(b.object(""), "/")+"?"+query.Encode(), nil, nil)
 		if err != nil {
 			return nil, err
 		}
 		var page struct {
+			Kind          string
 			NextPageToken string
 			Items         []struct {
 				Name    string
@@ -168,6 +168,10 @@ func (b *googleBucket) list(ctx context.Context, prefix string) ([]object, error
 		err = json.NewDecoder(response.Body).Decode(&page)
 		if err := errors.Join(err, response.Body.Close()); err != nil {
 			return nil, fmt.Errorf("list the bucket %s: %w", b.name, err)
+		}
+		// Google leaves out the items of an empty page. Only the kind tells that page from any other JSON.
+		if page.Items == nil && page.Kind != "storage#objects" {
+			return nil, errIncompleteList
 		}
 		for _, o := range page.Items {
 			all = append(all, object{key: o.Name, size: o.Size, modified: o.Updated})

@@ -121,9 +121,11 @@ func (f *fakeGoogle) chunk(w http.ResponseWriter, name, contentRange string, con
 func (f *fakeGoogle) list(w http.ResponseWriter, prefix, token string) {
 	type item struct{ Name, Size, Updated string }
 	var page struct {
+		Kind          string `json:"kind"`
 		NextPageToken string `json:"nextPageToken,omitempty"`
-		Items         []item `json:"items"`
+		Items         []item `json:"items,omitempty"`
 	}
+	page.Kind = "storage#objects"
 	for _, key := range slices.Sorted(maps.Keys(f.objects)) {
 		if !strings.HasPrefix(key, prefix) || key <= token {
 			continue
@@ -186,7 +188,7 @@ func TestGoogleWithoutAResponse(t *testing.T) {
 		if requests.Add(1) == 1 {
 			<-release
 		}
-		fmt.Fprint(w, "{}")
+		fmt.Fprint(w, `{"kind":"storage#objects"}`)
 	}))
 	t.Cleanup(server.Close)
 	t.Cleanup(func() { close(release) }) // before the server waits for its handlers

@@ -111,6 +111,7 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 	if cluster == "" || !keep.None && max(keep.Last, keep.Hourly, keep.Daily, keep.Weekly) == 0 {
 		return nil, errors.New("backup: prune: say of which cluster, and how many to keep")
 	}
+	s = s.Confirming()
 	now := s.now()
 	entries, err := s.entries(ctx, "")
 	if err != nil {
@@ -170,6 +171,11 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 		}
 	}
 	slices.Sort(idle)
+	// A cluster that keeps backups has some. If none is listed, then others may be missing from the list too, for
+	// example because their folder isn't mounted.
+	if len(own) == 0 && !keep.None {
+		return idle, s.pruneUploads(ctx, now)
+	}
 	return idle, errors.Join(s.pruneData(ctx, needed, now), s.pruneUploads(ctx, now))
 }
 

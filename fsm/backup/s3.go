@@ -96,6 +96,10 @@ func (b *s3Bucket) list(ctx context.Context, prefix string) ([]object, error) {
 		if err != nil {
 			return nil, err
 		}
+		// The SDK takes an empty response for an empty page, and a truncated page without a token for the last one.
+		if page.IsTruncated == nil || *page.IsTruncated && aws.ToString(page.NextContinuationToken) == "" {
+			return nil, fmt.Errorf("%w; if this lasts, check that the store supports ListObjectsV2", errIncompleteList)
+		}
 		for _, o := range page.Contents {
 			all = append(all, object{
 				key: aws.ToString(o.Key), size: aws.ToInt64(o.Size), modified: aws.ToTime(o.LastModified),

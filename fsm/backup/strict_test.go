@@ -55,11 +55,12 @@ type (
 		Initiated string
 	}
 	s3Response struct {
-		XMLName  xml.Name       `xml:"Answer"`
-		Code     string         `xml:",omitempty"`
-		UploadId string         `xml:",omitempty"` //nolint:revive // S3's name
-		Contents []listedObject `xml:",omitempty"`
-		Upload   []listedUpload `xml:",omitempty"`
+		XMLName     xml.Name `xml:"Answer"`
+		Code        string   `xml:",omitempty"`
+		UploadId    string   `xml:",omitempty"` //nolint:revive // S3's name
+		IsTruncated bool
+		Contents    []listedObject `xml:",omitempty"`
+		Upload      []listedUpload `xml:",omitempty"`
 	}
 )
 

@@ -70,6 +70,13 @@ func (d watchdog) Do(r *http.Request) (*http.Response, error) {
 	return response, nil
 }
 
+// withoutRedirects returns a client that follows no redirect, which could take credentials and data to another host.
+// transport may be nil.
+func withoutRedirects(transport http.RoundTripper) *http.Client {
+	refuse := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	return &http.Client{Transport: transport, CheckRedirect: refuse}
+}
+
 // watch follows one request. Its timer runs only while the request waits for the store.
 type watch struct {
 	limit  time.Duration

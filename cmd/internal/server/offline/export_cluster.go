@@ -45,6 +45,7 @@ func (p *pastCluster) restore(ctx context.Context, from string, target backup.Ta
 	if err != nil {
 		return err
 	}
+	store = store.Confirming()
 	if target.Index != 0 {
 		found, err := store.Find(ctx, target)
 		if err != nil {

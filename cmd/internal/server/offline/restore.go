@@ -134,6 +134,7 @@ func restoreOnce(ctx context.Context, f *restoreFlags, output, warnings io.Write
 	if err != nil {
 		return err
 	}
+	store = store.Confirming()
 	found, err := f.find(ctx, store)
 	if err != nil {
 		return err
