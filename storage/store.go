@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -154,12 +155,13 @@ func (st *Store) checkUnused() error {
 		o.ReadOnly = true
 		db, err := Open(filepath.Join(st.dir, e.Name()), o, st.shared)
 		if err != nil {
-			// These errors mean that its first open was interrupted.
-			if errors.Is(err, ErrFormat) || strings.Contains(err.Error(), "does not exist") ||
-				strings.Contains(err.Error(), "No such file") {
+			// Earlier releases created the first database in place, so a crash may have left a part of one. Its creation
+			// ends with a flush of the format row, and nothing is committed before that.
+			unfinished := errors.Is(err, ErrFormat) || hasNoTables(filepath.Join(st.dir, e.Name()))
+			if unfinished {
 				continue
 			}
-			return err
+			return fmt.Errorf("%s is missing, and %s may have data: %w: %w", pointerFile, e.Name(), ErrCorrupt, err)
 		}
 		p := db.Position()
 		if err := db.Close(); err != nil {
@@ -171,6 +173,13 @@ func (st *Store) checkUnused() error {
 		}
 	}
 	return nil
+}
+
+// hasNoTables reports whether a database's directory is known to contain no table file.
+func hasNoTables(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	isTable := func(e os.DirEntry) bool { return filepath.Ext(e.Name()) == ".sst" }
+	return err == nil && !slices.ContainsFunc(entries, isTable)
 }
 
 // sweep removes all scratch directories, and all databases except the live one.
@@ -195,15 +204,26 @@ func (st *Store) sweep(live string) error {
 	return nil
 }
 
-// first makes the first database and then the pointer to it.
+// first makes the first database and then the pointer to it. RocksDB creates a database in many steps, so that happens
+// in a scratch directory, which the next open removes after a crash.
 func (st *Store) first() (string, error) {
-	st.serial++
-	name := dbPrefix + strconv.Itoa(st.serial)
-	db, err := Open(filepath.Join(st.dir, name), st.opts, st.shared)
+	scratch, err := st.NewScratch()
+	if err != nil {
+		return "", err
+	}
+	db, err := Open(scratch, st.opts, st.shared)
 	if err != nil {
 		return "", err
 	}
 	if err := db.Close(); err != nil {
+		return "", err
+	}
+	failpoint.Hit(failpoint.CreateBeforeRename)
+	name := dbPrefix + strconv.Itoa(st.serial)
+	if err := os.Rename(scratch, filepath.Join(st.dir, name)); err != nil {
+		return "", err
+	}
+	if err := atomicfile.SyncDir(st.dir); err != nil { // the directory must exist before the pointer names it
 		return "", err
 	}
 	return name, st.writePointer(name)

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/linxGnu/grocksdb"
+
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -302,6 +304,15 @@ func TestOpenStoreWithoutAValidPointer(t *testing.T) {
 			return errors.Join(os.Remove(filepath.Join(dir, pointerFile)), os.RemoveAll(filepath.Join(dir, "db-1")),
 				os.Mkdir(filepath.Join(dir, "db-1"), 0o750))
 		}, nil},
+		// RocksDB writes CURRENT before it creates the column families.
+		"first open cut short before the column families": {false, func(dir string) error {
+			first := filepath.Join(dir, "db-1")
+			return errors.Join(os.Remove(filepath.Join(dir, pointerFile)), os.RemoveAll(first), createBare(first))
+		}, nil},
+		"pointer and CURRENT lost": {true, func(dir string) error {
+			current := filepath.Join(dir, "db-1", "CURRENT")
+			return errors.Join(os.Remove(filepath.Join(dir, pointerFile)), os.Remove(current))
+		}, ErrCorrupt},
 		"pointer empty":     {true, func(dir string) error { return os.Truncate(filepath.Join(dir, pointerFile), 0) }, ErrCorrupt},
 		"pointer elsewhere": {true, func(dir string) error { return os.WriteFile(filepath.Join(dir, pointerFile), []byte("../db-1"), 0o640) }, ErrCorrupt},
 		"database gone":     {true, func(dir string) error { return os.RemoveAll(filepath.Join(dir, "db-1")) }, ErrCorrupt},
@@ -318,6 +329,18 @@ func TestOpenStoreWithoutAValidPointer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// createBare creates a RocksDB database that has only the default column family.
+func createBare(dir string) error {
+	o := grocksdb.NewDefaultOptions()
+	defer o.Destroy()
+	o.SetCreateIfMissing(true)
+	db, err := grocksdb.OpenDb(o, dir)
+	if err == nil {
+		db.Close()
+	}
+	return err
 }
 
 func TestStoreCloseWaitsForReaders(t *testing.T) {

@@ -187,6 +187,8 @@ const (
 const (
 	// RocksDB has made its files, and the format row is missing. The database may be created again.
 	CreateFormat Name = "db.create.format"
+	// The first database is complete, under its temporary name. It is deleted, and created again.
+	CreateBeforeRename Name = "db.create.rename.before"
 	// The new database is verified, under its temporary name.
 	InstallVerified Name = "install.verified"
 	// It has its final name, and CURRENT_DB names the old one.
@@ -317,7 +319,7 @@ var points = map[Name]kind{
 	PersistBeforeRename: plain, PersistAfterRename: plain,
 	PublishBeforeRename: fallible, PublishAfterRename: plain,
 	ReapMiddle: plain, ReceiveMiddle: plain, ReceiveFileEnd: plain, RestoreMiddle: fallible,
-	CreateFormat: plain, InstallVerified: plain, InstallAfterRename: plain,
+	CreateFormat: plain, CreateBeforeRename: plain, InstallVerified: plain, InstallAfterRename: plain,
 	PointerBeforeRename: fallible, PointerAfterRename: plain,
 	WordsSegment: plain, WordsInstalled: plain, WordsMerge: plain, SwapBefore: plain, SwapAfter: plain,
 	RetireBefore: plain, RetireAfter: plain, SweepBefore: plain,

@@ -58,6 +58,7 @@ func (r row) name() string {
 var matrix = []row{
 	// A new cluster is formed.
 	{point: failpoint.CreateFormat, drive: formFirst},
+	{point: failpoint.CreateBeforeRename, drive: formFirst},
 	{point: failpoint.PointerBeforeRename, drive: formFirst},
 	{point: failpoint.PointerAfterRename, drive: formFirst},
 	{point: failpoint.IdentityBeforeRename, within: 2, drive: formFirst},
