@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/files/internal/pdf"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -50,6 +51,8 @@ const (
 	maxStack = 64 << 20
 	// maxNotes bounds the notes of a file. An archive can have any number of file extensions to list.
 	maxNotes = 20
+	// exitSignalled is the exit code of a child that has lost one of its programs to a signal from outside.
+	exitSignalled = 3
 )
 
 // Main runs the jobs from standard input in a child process of a Pool, and returns the exit code.
@@ -72,6 +75,8 @@ func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 	jobs := gob.NewDecoder(in)
 	messages := gob.NewEncoder(out)
 	debug.SetMaxStack(maxStack)
+	// The importer would report a killed program as a fault of the file, or leave out what that program adds.
+	pdf.OnSignalled = func() { os.Exit(exitSignalled) }
 	var limits processLimits
 	for {
 		var j job

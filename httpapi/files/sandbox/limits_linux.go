@@ -75,21 +75,46 @@ func setLimit(resource int, soft, hard uint64) error {
 	return unix.Setrlimit(resource, &unix.Rlimit{Cur: min(soft, limit.Max), Max: min(hard, limit.Max)})
 }
 
-// residentMemory returns the resident memory of a process and its descendants, without the pages of files, which the
-// kernel can take back. What can't be read counts as 0.
-func residentMemory(pid int) int64 {
-	dir := "/proc/" + strconv.Itoa(pid)
-	statm, _ := os.ReadFile(dir + "/statm")
-	var size, resident, shared int64 // pages
-	_, _ = fmt.Sscan(string(statm), &size, &resident, &shared)
-	sum := (resident - shared) * int64(os.Getpagesize())
+// family returns the directories in /proc of a process and its descendants.
+func family(pid string) []string {
+	dir := "/proc/" + pid
+	all := []string{dir}
 	threads, _ := os.ReadDir(dir + "/task")
 	for _, thread := range threads {
 		children, _ := os.ReadFile(dir + "/task/" + thread.Name() + "/children")
-		for field := range strings.FieldsSeq(string(children)) {
-			if child, err := strconv.Atoi(field); err == nil {
-				sum += residentMemory(child)
-			}
+		for child := range strings.FieldsSeq(string(children)) {
+			all = append(all, family(child)...)
+		}
+	}
+	return all
+}
+
+// residentMemory returns the resident memory of a process and its descendants, without the pages of files, which the
+// kernel can take back. What can't be read counts as 0.
+func residentMemory(pid int) (sum int64) {
+	for _, dir := range family(strconv.Itoa(pid)) {
+		statm, _ := os.ReadFile(dir + "/statm")
+		var size, resident, shared int64 // pages
+		_, _ = fmt.Sscan(string(statm), &size, &resident, &shared)
+		sum += (resident - shared) * int64(os.Getpagesize())
+	}
+	return sum
+}
+
+// cpuTime returns the CPU time of a process and its descendants, also those that have ended. What can't be read counts
+// as 0.
+func cpuTime(pid int) (sum time.Duration) {
+	const tick = 10 * time.Millisecond // USER_HZ is 100
+	for _, dir := range family(strconv.Itoa(pid)) {
+		stat, _ := os.ReadFile(dir + "/stat")
+		_, afterName, _ := strings.CutLast(string(stat), ")")
+		fields := strings.Fields(afterName)
+		if len(fields) < 15 {
+			continue
+		}
+		for _, field := range fields[11:15] { // utime, stime, cutime and cstime
+			ticks, _ := strconv.ParseInt(field, 10, 64)
+			sum += time.Duration(ticks) * tick
 		}
 	}
 	return sum

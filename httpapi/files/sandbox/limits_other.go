@@ -17,3 +17,5 @@ type processLimits struct{}
 func (*processLimits) set(int64, time.Duration) error { return errors.ErrUnsupported }
 
 func residentMemory(int) int64 { return 0 }
+
+func cpuTime(int) time.Duration { return 0 }

@@ -9,7 +9,8 @@
 //
 // pool.go is the parent's side, idle.go keeps children for their owner's next job, and memory.go watches their memory.
 // child.go is the child's side, with the messages between the two, and limits_linux.go sets the child's resource
-// limits. advice.go rewrites the importer's messages for clients of the API.
+// limits. blame.go decides whether a failure is the input's fault, and advice.go rewrites the importer's messages for
+// clients of the API.
 package sandbox
 
 import (
@@ -22,8 +23,8 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -56,6 +57,9 @@ type Options struct {
 	Workers int
 	// Memory returns how many bytes the children may use now, for each of Workers; nil means MaxMemory.
 	Memory func() int64
+	// AmpleMemory tells a large input from a busy node: a job that runs out of at least this much memory fails with an
+	// *InputError, and otherwise with ErrNoMemory. 0 means MinMemory.
+	AmpleMemory int64
 	// FreeMemory, if not nil, is called when a job has run out of memory. If Memory is higher afterwards, the job runs
 	// once more.
 	FreeMemory func()
@@ -71,6 +75,8 @@ type Pool struct {
 	workers *fair.Semaphore
 	usage   usage
 	idle    idleChildren
+	// leastWork is the CPU time below which a job that runs out of time counts as starved.
+	leastWork time.Duration
 }
 
 // NewPool returns a Pool. It starts no process. The caller must call Close.
@@ -81,12 +87,15 @@ func NewPool(o Options) *Pool {
 	if o.Charge == nil {
 		o.Charge = func(int64) {}
 	}
+	o.AmpleMemory = cmp.Or(o.AmpleMemory, MinMemory)
 	o.Timeout = cmp.Or(o.Timeout, DefaultTimeout)
 	o.Workers = max(o.Workers, 1)
 	return &Pool{
 		options: o,
 		workers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.Workers), Reserve: 1}),
 		idle:    idleChildren{limit: o.Workers + 1, wait: idleTime, charge: o.Charge},
+
+		leastWork: o.Timeout / starvedShare,
 	}
 }
 
@@ -116,8 +125,8 @@ type Item struct {
 }
 
 // File parses a file and calls each with its items. An error of each ends the job and is returned. Other errors are
-// *InputError, ErrNoMemory, that of ctx, or the failure to start a process. The notes say what was left out or
-// converted. The child gives up when the documents have more than maxResult bytes.
+// *InputError, ErrNoMemory, ErrInterrupted, that of ctx, or the failure to start a process. The notes say what was left
+// out or converted. The child gives up when the documents have more than maxResult bytes.
 func (p *Pool) File(
 	ctx context.Context, name string, data []byte, o files.Options, maxResult int, each func(Item) error,
 ) (notes []string, err error) {
@@ -161,25 +170,19 @@ func (p *Pool) run(ctx context.Context, of fair.Owner, j job, data []byte, each 
 	last, err := attempt(idle)
 	input, isInput := errors.AsType[*InputError](err)
 	crashed := isInput && input.Crash != ""
-	if idle != nil && (crashed || needsMemory(err)) {
+	if idle != nil && (crashed || errors.Is(err, errSignalled) || errors.Is(err, ErrNoMemory)) {
 		// The input may not be to blame: earlier jobs leave garbage, and the kernel may kill a child while it is idle.
 		last, err = attempt(nil)
 	}
-	if !needsMemory(err) || p.options.FreeMemory == nil || memory == MaxMemory {
-		return last, err
+	if errors.Is(err, ErrNoMemory) && p.options.FreeMemory != nil && memory < MaxMemory {
+		p.idle.endAll()
+		p.options.FreeMemory()
+		if more := min(p.options.Memory(), MaxMemory); more > memory {
+			memory = more
+			last, err = attempt(nil)
+		}
 	}
-	p.idle.endAll()
-	p.options.FreeMemory()
-	more := min(p.options.Memory(), MaxMemory)
-	if more <= memory {
-		return last, err
-	}
-	memory = more
-	return attempt(nil)
-}
-
-func needsMemory(err error) bool {
-	return errors.Is(err, ErrNoMemory) || errors.As(err, new(addressSpaceError))
+	return last, p.blameMemory(err)
 }
 
 // runChild runs a job in c or, if that is nil, in a new child. Afterwards the child is idle or has ended. memory is the
@@ -211,7 +214,12 @@ func (p *Pool) runChild(
 	defer stop(nil)
 	limited, cancel := context.WithTimeout(watched, j.Timeout)
 	defer cancel()
-	spare := context.AfterFunc(limited, c.kill)
+	earlierJobs := cpuTime(c.cmd.Process.Pid)
+	var worked atomic.Int64
+	spare := context.AfterFunc(limited, func() {
+		worked.Store(int64(cpuTime(c.cmd.Process.Pid) - earlierJobs))
+		c.kill()
+	})
 	var watching sync.WaitGroup
 	watching.Go(func() { p.usage.watch(limited, c, total, stop) })
 	last, err := c.exchange(j, data, each)
@@ -229,13 +237,13 @@ func (p *Pool) runChild(
 		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
 	case !errors.Is(err, errChildLost):
 		return last, err
-	// The child has ended early. It was killed for one of three reasons, or else it has crashed.
+	// The child has ended early. The pool has killed it for one of three reasons, or else it has died by itself.
 	case ctx.Err() != nil:
 		return message{}, ctx.Err()
 	case errors.Is(stopped, ErrNoMemory):
 		return message{}, stopped
 	case stopped != nil:
-		return message{}, &InputError{Reason: fmt.Sprintf("parsing it takes longer than %v", j.Timeout), Limit: true}
+		return message{}, p.timeoutError(time.Duration(worked.Load()))
 	}
 	return message{}, c.crash(j)
 }
@@ -302,7 +310,12 @@ func (c *child) exchange(j job, data []byte, each func(Item) error) (message, er
 	for {
 		var m message
 		c.stdout.N = maxMessage
-		if c.messages.Decode(&m) != nil {
+		if err := c.messages.Decode(&m); err != nil {
+			// A child that sends too much or nonsense still runs, so the signal that ends it says nothing.
+			ended := c.stdout.N > 0 && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF))
+			if !ended {
+				return message{}, crashError(fmt.Sprintf("its message is too long or invalid: %v", err))
+			}
 			return message{}, errChildLost
 		}
 		if m.Item == nil {
@@ -311,33 +324,6 @@ func (c *child) exchange(j job, data []byte, each func(Item) error) (message, er
 		if err := each(*m.Item); err != nil {
 			return message{}, err
 		}
-	}
-}
-
-// outOfMemory has the words with which Go's runtime, also with the race detector, and the C library report a failed
-// allocation.
-var outOfMemory = []string{
-	"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed",
-	"address space collisions", "failed to allocate",
-}
-
-// addressSpaceError marks the error of a child that has reached its own limit on memory.
-type addressSpaceError struct{ error }
-
-func (e addressSpaceError) Unwrap() error { return e.error }
-
-// crash returns the error for a child that has ended early, after end has returned.
-func (c *child) crash(j job) error {
-	stderr := string(c.stderr)
-	for _, words := range outOfMemory {
-		if strings.Contains(stderr, words) {
-			reason := fmt.Sprintf("parsing it takes more than %d MiB of memory", j.Memory>>20)
-			return addressSpaceError{&InputError{Reason: reason, Limit: true}}
-		}
-	}
-	return &InputError{
-		Reason: "the parser crashed; the file is probably damaged",
-		Crash:  fmt.Sprintf("%v: %s", c.cmd.ProcessState, stderr),
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -60,6 +61,13 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 		panic("a bug in a library")
 	case "hang":
 		time.Sleep(time.Hour)
+	case "busy program":
+		return message{}, exec.Command("sh", "-c", "while :; do :; done").Run()
+	case "signal":
+		_ = syscall.Kill(os.Getpid(), syscall.Signal(data[0]))
+		time.Sleep(time.Hour)
+	case "long message":
+		return message{Problem: strings.Repeat("x", maxMessage)}, nil
 	case "endless":
 		for send(Item{Problem: strings.Repeat("x", 1000)}) == nil {
 		}
@@ -136,10 +144,11 @@ func TestFaultsStayInTheChild(t *testing.T) {
 		"many allocations":     "more than 512 MiB",
 		"recursion":            "more than 512 MiB",
 		"panic":                "crashed",
+		"long message":         "crashed",
 	} {
 		_, err := pool.File(t.Context(), name, []byte("x"), files.Options{}, 1<<20, discard)
 		input, ok := errors.AsType[*InputError](err)
-		if !ok || !strings.Contains(input.Reason, want) || input.Limit == (name == "panic") {
+		if !ok || !strings.Contains(input.Reason, want) || input.Limit == (want == "crashed") {
 			t.Errorf("%s: %#v", name, err)
 		} else if name == "panic" && !strings.Contains(input.Crash, "a bug in a library") {
 			t.Errorf("the log would have %q", input.Crash)
@@ -154,10 +163,57 @@ func TestFaultsStayInTheChild(t *testing.T) {
 	}
 }
 
-func TestTimeout(t *testing.T) {
-	_, err := testPool(t, Options{Timeout: 200 * time.Millisecond}).File(t.Context(), "hang", nil, files.Options{}, 1<<20, discard)
-	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit || !strings.Contains(input.Reason, "200ms") {
-		t.Errorf("got %v", err)
+func TestATimeoutIsTheFilesFaultOnlyIfTheParserHasWorked(t *testing.T) {
+	if err := NewPool(Options{}).timeoutError(DefaultTimeout * 3 / 10); errors.Is(err, ErrInterrupted) {
+		t.Errorf("with 0.3 of a core: %v", err)
+	}
+	pool := testPool(t, Options{Timeout: time.Second})
+	if _, err := runJob(t, pool, "", "hang"); !errors.Is(err, errStarved) {
+		t.Errorf("without CPU time: %v", err)
+	}
+	// A busy machine may really starve the job, so ask for little work, and try again.
+	pool.leastWork = 40 * time.Millisecond
+	err := errStarved
+	for attempts := 0; errors.Is(err, errStarved) && attempts < 60; attempts++ {
+		_, err = runJob(t, pool, "", "busy program")
+	}
+	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit || !strings.Contains(input.Reason, "than 1s") {
+		t.Errorf("with a busy program: %v", err)
+	}
+}
+
+func TestAFileIsNotBlamedForASignal(t *testing.T) {
+	pool := testPool(t, Options{})
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL, syscall.SIGQUIT} {
+		_, err := pool.File(t.Context(), "signal", []byte{byte(signal)}, files.Options{}, 1<<20, discard)
+		if !errors.Is(err, ErrInterrupted) {
+			t.Errorf("%v: %v", signal, err)
+		}
+	}
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	for signal, interrupts := range map[string]bool{"KILL": true, "SEGV": false} {
+		script := []byte("#!/bin/sh\necho '<html><doc><pa'\nkill -" + signal + " $$")
+		if err := os.WriteFile(filepath.Join(dir, "pdftotext"), script, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		_, err := pool.File(t.Context(), "a.pdf", []byte("%PDF-1.4"), files.Options{}, 1<<20, discard)
+		if err == nil || errors.Is(err, ErrInterrupted) != interrupts {
+			t.Errorf("pdftotext dies of %s: %v", signal, err)
+		}
+	}
+}
+
+func TestAFileIsBlamedOnlyForExhaustingAmpleMemory(t *testing.T) {
+	for _, fault := range []string{"100 MiB", "one large allocation"} {
+		for ample, blamed := range map[int64]bool{80 << 20: true, 300 << 20: false} {
+			pool := testPool(t, Options{Memory: func() int64 { return 80 << 20 }, AmpleMemory: ample})
+			_, err := runJob(t, pool, "", fault)
+			input, ok := errors.AsType[*InputError](err)
+			if (ok && input.Limit) != blamed || errors.Is(err, ErrNoMemory) == blamed {
+				t.Errorf("%s, if %d MiB are ample: %v", fault, ample>>20, err)
+			}
+		}
 	}
 }
 

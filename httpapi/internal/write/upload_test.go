@@ -30,3 +30,15 @@ func TestAnUploadThatIsNotParsedInTimeSaysWhatToDo(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUploadWhoseParserIsKilledMayBeRetried(t *testing.T) {
+	m := wordModel{perWord: 1}
+	killed := sandbox.NewPool(sandbox.Options{Command: []string{"sh", "-c", "kill -KILL $$"}})
+	w := New(m, Options{Embedders: m, Memory: m, Parser: killed, MaxTimeout: time.Minute})
+
+	_, err := w.Begin(t.Context(), Request{Collection: "c"}).Upload(t.Context(), File{Name: "a.md", Data: []byte("a")})
+	got, outcome := apierr.TranslateWrite(err)
+	if got.Code != wire.CodeOverloaded || outcome != contract.OutcomeNotApplied {
+		t.Errorf("got %s with the outcome %s: %v", got.Code, outcome, err)
+	}
+}

@@ -40,6 +40,8 @@ const (
 	calmTime = time.Minute
 	// Forced garbage collections may take at most 1/collectionShare of the time, except while caches are being shrunk.
 	collectionShare = 10
+	// smallJobBytes is what a child process needs for a small file.
+	smallJobBytes = 16 * mebibyte
 )
 
 // MakeRoom frees memory so that the process can grow by the given number of bytes. It reports whether the process would
@@ -109,17 +111,21 @@ func (g *Governor) DropCaches() {
 	g.shrinkCaches(g.limit)
 }
 
-// Free returns how many bytes the process can grow before it reaches gatePercent. If that is less than wanted, Free
-// first collects garbage, subject to the rate limit.
+// Free returns how many bytes child processes may use: the room below lowPercent, because a child can grow faster than
+// it is measured. If that is less than wanted, Free first collects garbage, subject to the rate limit.
 func (g *Governor) Free(wanted int64) int64 {
-	if !g.fits(wanted, gatePercent) {
+	if !g.fits(wanted, lowPercent) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if !time.Now().Before(g.nextCollection) {
 			g.collect()
 		}
 	}
-	return Gate(g.limit) - g.used()
+	used := g.used()
+	// Full caches or large indexes keep a healthy node above lowPercent. A small job must neither cost it its caches
+	// nor be refused.
+	small := min(max(percent(g.limit, gatePercent-highPercent), smallJobBytes), Gate(g.limit)-used)
+	return max(percent(g.limit, lowPercent)-used, small)
 }
 
 // fits reports whether the process stays within a watermark if it grows by some bytes.

@@ -224,3 +224,13 @@ func TestHowLongACommittedEntryWaitsForRoom(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyASmallChildMayPassTheLowWatermark(t *testing.T) {
+	for used, want := range map[int64]int64{300: 500, 790: 50, 900: 50, 940: 10} {
+		g := governorOf(t, &process{})
+		g.used = func() int64 { return used * mebibyte }
+		if got := g.Free(0) / mebibyte; got != want {
+			t.Errorf("beside %d of 1000 MiB, children get %d, want %d", used, got, want)
+		}
+	}
+}

@@ -156,7 +156,7 @@ func TestMakefileSelectsItsTestsAndBypassesTheCache(t *testing.T) {
 var cachedWithProcesses = map[string]string{
 	"cluster":                  "go list names the folder of a module that the test binary contains",
 	"cluster/raftlog":          "it runs the test binary",
-	"httpapi/files/sandbox":    "it runs the test binary, and sleep",
+	"httpapi/files/sandbox":    "it runs the test binary, sh and sleep",
 	"cmd/internal/ctl/content": "sh splits a string",
 	"cmd/internal/notices":     "only in test-long",
 	"storage/failpoint":        "only in test-long",

@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/html"
@@ -138,15 +139,22 @@ func runPoppler(ctx context.Context, cmd *exec.Cmd, read func(io.Reader) error) 
 	if err != nil {
 		return fmt.Errorf("pdftotext can't be started: %w", err)
 	}
-	if err := read(out); err != nil {
-		_ = cmd.Process.Kill() // the process may have exited already
-		_ = cmd.Wait()
-		return err
+	readErr := read(out)
+	if readErr != nil {
+		// If there is no more output, the program has ended, and its end may be what has cut the output off.
+		if more, _ := out.Read(make([]byte, 1)); more > 0 {
+			_ = cmd.Process.Kill() // the process may have exited already
+			_ = cmd.Wait()
+			return readErr
+		}
 	}
 	err = cmd.Wait()
 	switch {
-	case err == nil:
-		return nil
+	case ctx.Err() == nil && wasSignalled(cmd.ProcessState):
+		OnSignalled()
+		return fmt.Errorf("pdftotext was ended from outside, perhaps for lack of memory: %w", err)
+	case readErr != nil || err == nil:
+		return readErr
 	case ctx.Err() != nil:
 		return fmt.Errorf("pdftotext took longer than %s", pdfTimeout)
 	case bytes.Contains(complaints, []byte("Incorrect password")):
@@ -159,6 +167,15 @@ func runPoppler(ctx context.Context, cmd *exec.Cmd, read func(io.Reader) error) 
 		return fmt.Errorf("pdftotext failed; the file may be damaged, or need too much memory: %w %.200q",
 			err, complaints)
 	}
+}
+
+// OnSignalled is called when a signal from outside has ended a program of poppler. Set it before the first Read.
+var OnSignalled = func() {}
+
+// wasSignalled reports whether a process has died of a signal that no fault of its own raises.
+func wasSignalled(state *os.ProcessState) bool {
+	outside := []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP}
+	return state != nil && slices.Contains(outside, state.Sys().(syscall.WaitStatus).Signal())
 }
 
 func hasRightToLeft(page string) bool { return strings.ContainsFunc(page, isRightToLeft) }
