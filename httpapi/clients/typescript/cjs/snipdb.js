@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Snipdb = void 0;
 const collection_js_1 = require("./collection.js");
+const connections_js_1 = require("./connections.js");
 const documents_js_1 = require("./documents.js");
 const options_js_1 = require("./options.js");
 const scope_js_1 = require("./scope.js");
@@ -13,7 +14,8 @@ class Snipdb {
     #ownTimeout;
     constructor(options) {
         options = (0, options_js_1.accepted)("Snipdb", options);
-        const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, consistency } = options;
+        const { endpoints, timeout = 30_000, headers, onRetry, consistency } = options;
+        const fetch = options.fetch ?? (0, connections_js_1.avoidingSilentConnections)(globalThis.fetch);
         this.#endpoints = [endpoints].flat();
         const token = options.token?.trim();
         this.#transport = new transport_js_1.Transport({

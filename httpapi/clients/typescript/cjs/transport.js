@@ -145,6 +145,8 @@ class Transport {
             if (delay >= left())
                 throw fail();
             await sleep(delay, signal);
+            if (left() <= 0)
+                throw fail();
         }
     }
     #measure(node, write, reply, sentAt) {
@@ -192,7 +194,7 @@ class Transport {
         const { fetch } = this.#options;
         const abort = new AbortController();
         const stop = () => abort.abort();
-        const timer = setTimeout(stop, maxWait + time);
+        const timer = setTimeout(stop, Math.max(maxWait + time, 0));
         signal?.addEventListener("abort", stop);
         let abandoned = false;
         let stayUntil = 0;

@@ -1,4 +1,5 @@
 import { Collection } from "./collection.js";
+import { avoidingSilentConnections } from "./connections.js";
 import { ownerOf } from "./documents.js";
 import { accepted } from "./options.js";
 import { Scope, collectionPath } from "./scope.js";
@@ -16,7 +17,9 @@ export class Snipdb {
   /** @param {SnipdbOptions} options */
   constructor(options) {
     options = accepted("Snipdb", options);
-    const { endpoints, timeout = 30_000, fetch = globalThis.fetch, headers, onRetry, consistency } = options;
+    const { endpoints, timeout = 30_000, headers, onRetry, consistency } = options;
+    // The program's own fetch gets no dispatcher, which could replace the one that leads to its proxy.
+    const fetch = options.fetch ?? avoidingSilentConnections(globalThis.fetch);
     this.#endpoints = [endpoints].flat();
     const token = options.token?.trim(); // a token that was read from a file usually ends with a line break
     this.#transport = new Transport({
