@@ -32,6 +32,9 @@ func ServeWhileWaiting(
 			body = (&apierr.Error{Code: wire.CodeNotReady, Detail: reason}).Problem("", contract.OutcomeNotApplied)
 		}
 		w.Header().Set("Content-Type", media)
+		if status == http.StatusServiceUnavailable {
+			w.Header().Set("Retry-After", "1")
+		}
 		w.WriteHeader(status)
 		_ = json.NewEncoder(w).Encode(body) // the client may be gone
 	}))

@@ -125,6 +125,7 @@ func writeError(w http.ResponseWriter, err error) {
 		status = http.StatusBadRequest
 	case codeTimeout:
 		status = http.StatusServiceUnavailable
+		w.Header().Set("Retry-After", "1")
 	}
 	body, _ := json.Marshal(remote) // can't fail: only strings and numbers
 	w.Header().Set("Content-Type", "application/json")
