@@ -49,6 +49,14 @@ func NewGuard(o Options) *Guard {
 	return g
 }
 
+// Blind returns an error if a Guard that should keep other users away can't do so.
+func (g *Guard) Blind() error {
+	if g != nil && !g.strict && !g.works {
+		return fmt.Errorf("%w, so all users of this machine are admitted", errUnknown)
+	}
+	return nil
+}
+
 // Works reports whether the kernel can tell this process's user from others.
 func Works() bool { return works() }
 

@@ -29,6 +29,7 @@ const (
 	RateLimit    = "model rate limit"
 	Vectors      = "stored vectors"
 	Access       = "authentication"
+	LocalUsers   = "local users"
 	Token        = "token" // observed by package httpapi, which sees the requests
 )
 

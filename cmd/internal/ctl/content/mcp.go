@@ -133,6 +133,9 @@ func serveMCP(ctx context.Context, s *cli.Session, options mcpserver.Options, li
 	if !insecure {
 		options.Users = localuser.NewGuard(localuser.Options{ServiceGroup: true})
 	}
+	if err := options.Users.Blind(); err != nil {
+		fmt.Fprintf(s.Stderr, "warning: %v\n", err)
+	}
 	listener, err := net.ListenTCP("tcp", addr)
 	if err != nil {
 		return err

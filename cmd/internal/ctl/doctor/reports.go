@@ -75,6 +75,12 @@ var rules = map[string]rule{
 		advice: "Unless you trust all who can reach these nodes, restart them with --root-token-file, or run " +
 			"`snipctl token create --role admin`.",
 	},
+	probe.LocalUsers: {
+		verdict: Warn,
+		fine:    "the nodes keep their machines' other users away",
+		advice: "Unless you trust these users, restart the nodes with --certs-dir. Tokens alone leave the Raft port " +
+			"open to them.",
+	},
 	probe.Token: {
 		verdict: Warn,
 		fine:    "none in use is about to expire",

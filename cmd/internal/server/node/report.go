@@ -58,6 +58,7 @@ func (r *reporter) probes(status *wire.Status, store string) []probe.Probe {
 		r.modelProbes(),
 		r.s.authorityProbes(),
 		r.s.config.accessProbes(r.s.hasTokens),
+		r.s.config.userProbes(),
 		r.s.config.probes(),
 	)
 }

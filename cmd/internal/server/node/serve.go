@@ -180,6 +180,7 @@ func (s *server) start(ctx context.Context) (err error) {
 	if err := s.config.keepPrivate(); err != nil {
 		return err
 	}
+	s.warnIfBlind()
 	// On a full disk a start could wait forever, and its clients with it. Exit
 	// instead: they go to another node.
 	defer s.exitIfOutOfSpace()()

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"context"
 	"crypto/rand"
 	"path/filepath"
 	"strings"
 
 	"github.com/snipdb/snipdb/cluster/localuser"
+	"github.com/snipdb/snipdb/cmd/internal/probe"
 	"github.com/snipdb/snipdb/storage/atomicfile"
 )
 
@@ -30,6 +32,23 @@ func (c *Config) raftUsers() *localuser.Guard {
 		return nil
 	}
 	return localuser.NewGuard(localuser.Options{Strict: c.Private})
+}
+
+// warnIfBlind logs a warning if the node can't keep other users away. It looks at the Raft port, which is guarded
+// whenever the API is, and which no token protects.
+func (s *server) warnIfBlind() {
+	if err := s.config.raftUsers().Blind(); err != nil {
+		s.log.Warn(err.Error(), "advice", "unless you trust them, start the node with --certs-dir")
+	}
+}
+
+// userProbes report the same to doctor.
+func (c *Config) userProbes() []probe.Probe {
+	guard := c.raftUsers()
+	if guard == nil {
+		return nil
+	}
+	return []probe.Probe{check(probe.LocalUsers, "", func(context.Context) error { return guard.Blind() })}
 }
 
 // keepPrivate gives a private node a new root token, if nothing else would tell its user from others.

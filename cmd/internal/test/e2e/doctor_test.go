@@ -194,3 +194,28 @@ func TestDoctorNamesWhatARestartOrRestoreWouldMiss(t *testing.T) {
 	run("wait")
 	wantFindings(t, c)
 }
+
+// In a user namespace without ids, all users look the same.
+func TestANodeSaysThatItCannotTellUsersApart(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	if err := exec.Command("unshare", "--user", "true").Run(); err != nil {
+		t.Skipf("no user namespace: %v", err)
+	}
+	sandboxed := filepath.Join(t.TempDir(), "snipdb")
+	script := fmt.Sprintf("#!/bin/sh\nexec unshare --user '%s' \"$@\"\n", proctest.Binary(t, "snipdb"))
+	if err := os.WriteFile(sandboxed, []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c := proctest.Start(t, proctest.Options{Nodes: 1, NodeArgs: func(n *proctest.Node) []string {
+		n.Binary = sandboxed
+		return nil
+	}})
+	const warning = "all users of this machine are admitted"
+	if log := c.Nodes[0].Log(); strings.Count(log, warning) != 1 {
+		t.Errorf("the log is:\n%s", log)
+	}
+	if _, out := snipctl(t, c.Nodes, "doctor"); !strings.Contains(out, warning) {
+		t.Errorf("doctor says:\n%s", out)
+	}
+}
