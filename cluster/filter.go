@@ -118,6 +118,8 @@ func (f *requestFilter) joinAt(applied uint64, a *raft.AppendEntriesRequest) {
 		return
 	case contradicts(a, newest):
 		return // this node has diverged
+	case conflicts(f.entries, newest):
+		return // the leader must see that this node is stuck, and install its snapshot again: see countInstall
 	case end <= min(applied, newest.Index):
 		// This makes it a heartbeat. The request says nothing about this node's log, so it must commit none of it.
 		a.Entries = nil
@@ -125,7 +127,7 @@ func (f *requestFilter) joinAt(applied uint64, a *raft.AppendEntriesRequest) {
 	case !beginsBeforeLog, newest.Index+1 < first:
 		return
 	case supersedes(newest, f.entries):
-		return // the snapshot was installed, and the log is about to be deleted
+		return // the snapshot was installed, and the log ends before it
 	case applied < newest.Index:
 		return // the snapshot is not restored yet
 	default:

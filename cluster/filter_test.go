@@ -45,7 +45,8 @@ func TestLogIsJoinedToTheSnapshot(t *testing.T) {
 		{"after a log that ends before the snapshot", 190, 2, 190, 183, 2, true, 0},
 		{"the same before the snapshot is restored", 190, 2, 183, 183, 2, false, 3},
 		{"across the end of such a snapshot", 184, 2, 184, 183, 2, false, 3},
-		{"a log that conflicts with the snapshot", 164, 3, 164, 162, 3, false, 3},
+		{"within a log that conflicts with the snapshot", 170, 3, 170, 161, 2, false, 3},
+		{"across the end of a snapshot that conflicts", 164, 3, 164, 162, 3, false, 3},
 		{"a gap between the snapshot and the log", 160, 2, 170, 161, 2, false, 3},
 	} {
 		snaps := raft.NewInmemSnapshotStore()

@@ -85,6 +85,9 @@ func (b *inbox) tellCommit(c namedCommit) {
 // heartbeat timeout, because o.Timeout is two heartbeat timeouts.
 func (b *inbox) maxLeaderSilence() time.Duration { return b.o.Timeout / 6 }
 
+// maxHeartbeatGap is half the heartbeat timeout. At that gap between heartbeats, silenceLimit has reached the lease.
+func (b *inbox) maxHeartbeatGap() time.Duration { return b.o.Timeout / 4 }
+
 // maxAppendDelay is how long an append may wait for the state machine. The rest of the request's timeout is left for
 // storing the entries and answering.
 func (b *inbox) maxAppendDelay() time.Duration { return b.o.Timeout / 3 }
@@ -142,7 +145,7 @@ func (b *inbox) receive(ctx context.Context, rpc raft.RPC) {
 		b.heard = time.Now()
 		b.silence.heard(a.Term)
 		if isHeartbeat(a) {
-			b.silence.noteHeartbeat(a.Term, b.heard)
+			b.silence.noteHeartbeat(a.Term, b.heard, b.maxHeartbeatGap())
 		}
 	}
 	if isAppend && len(a.Entries) > 0 {

@@ -149,6 +149,81 @@ func TestALateAppendKeepsTheSnapshotsMembership(t *testing.T) {
 	}
 }
 
+func TestASnapshotEndsACandidacy(t *testing.T) {
+	c := newTestCluster(t)
+	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
+	c.three()
+	leader, behind := c.leader(), c.follower()
+	leader.waitForAddresses(t)
+	c.net.isolate(behind.id, true)
+	c.write("d", "in the snapshot")
+	leader = c.leader(behind.id)
+	_, err := leader.Snapshot(t.Context())
+	must(t, err)
+	late := newSender(t, leader, behind)
+	for _, id := range c.others(behind.id) {
+		must(t, c.nodes[id].stopRaft())
+	}
+	instance := behind.replica.raft.Load()
+	waitFor(t, "it is a candidate", func() bool { return instance.State() == raft.Candidate })
+	behind.slowLibrary()
+
+	c.net.connect(leader, behind)
+	late.snapshot()
+	if state := instance.State(); state != raft.Follower {
+		t.Errorf("after the snapshot, the node is a %v", state)
+	}
+}
+
+// A former leader's uncommitted entries reach beyond the snapshot that it gets. The library never drops them, so the
+// node must ask for the restart that does.
+func TestALogThatConflictsWithTheSnapshotIsNoticed(t *testing.T) {
+	c := newTestCluster(t)
+	var fatal atomic.Bool
+	c.opts = func(id string, o *nodeOptions) {
+		o.useLongTimers()
+		o.Fatal = func(error) { fatal.Store(true) }
+		if id != "n1" {
+			o.TrailingBytes = 1
+		}
+	}
+	c.three()
+	old, next := c.nodes["n1"], c.nodes["n2"]
+	if leader := c.leader(); leader != old {
+		must(t, leader.TransferLeadership(t.Context(), old.id))
+	}
+	old.waitForAddresses(t)
+	c.write("d", "before")
+	for _, n := range c.running() {
+		n.waitTitle(t, "before")
+	}
+	_, err := old.Snapshot(t.Context()) // from now on, it keeps a trailing log
+	must(t, err)
+
+	c.net.isolate(old.id, true)
+	instance := old.replica.raft.Load()
+	const uncommitted = 60
+	end := instance.LastIndex() + uncommitted
+	for range uncommitted {
+		instance.Barrier(0)
+	}
+	waitFor(t, "the log is long", func() bool { return instance.LastIndex() >= end })
+	next.replica.standForElection(t.Context(), next.roster.self.RaftAddr, waitLimit)
+	c.leader(old.id)
+	for range 10 {
+		_, err = next.Propose(t.Context(), put("d", "in the snapshot"))
+		must(t, err)
+	}
+	_, err = next.Snapshot(t.Context())
+	must(t, err)
+	_, err = next.Propose(t.Context(), put("d", "after"))
+	must(t, err)
+
+	c.net.isolate(old.id, false)
+	waitFor(t, "it catches up, or asks for a restart", func() bool { return fatal.Load() || old.sm.title("d") == "after" })
+	c.kill(next) // or the cleanup would wait, as in TestFiveVotersElectOneSuccessor
+}
+
 // stalledRead delays the return of one read from a log, as a slow disk or a busy machine may.
 type stalledRead struct {
 	raftlog.Store

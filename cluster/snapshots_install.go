@@ -126,14 +126,17 @@ type install struct {
 // A leader sends such a needless snapshot if it has missed the response to an append. The library would install it,
 // keep the later entries of the log, and forget the membership changes among them (hashicorp/raft #760). So Raft first
 // gets an append without entries, whose consistency check shows whether the log contains the snapshot's last entry.
-// That append also makes a candidate step down. The library's install doesn't, and the candidate would count its votes
-// against the former membership (#782, #784).
+//
+// A heartbeat precedes that append, so that a candidate steps down and a follower's timer starts again. The library's
+// install leaves a candidate as it is, which would then count its votes against the former membership (#782, #784). A
+// candidate that TimeoutNow has made ignores the heartbeat, but it has already asked the voters that it will count.
 //
 // receiveSnapshot returns only after Raft has responded, so that requestFilter judges the next request by the state
 // after the install.
 func (b *inbox) receiveSnapshot(ctx context.Context, rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	b.silence.setDeaf(true)
 	defer b.silence.setDeaf(false)
+	b.call(ctx, &raft.AppendEntriesRequest{RPCHeader: request.RPCHeader, Term: request.Term}, nil)
 	probe := &raft.AppendEntriesRequest{
 		RPCHeader:    request.RPCHeader,
 		Term:         request.Term,

@@ -53,12 +53,12 @@ func (s *leaderSilence) read() silenceReading {
 }
 
 // noteHeartbeat measures the gap since the previous heartbeat. Other requests don't count, because they hide the gaps
-// only for as long as clients write.
-func (s *leaderSilence) noteHeartbeat(term uint64, now time.Time) {
+// only for as long as clients write. A gap counts as at most maxGap, so that a long outage is forgotten soon.
+func (s *leaderSilence) noteHeartbeat(term uint64, now time.Time, maxGap time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if term == s.heartbeatTerm { // the time between two leaders says nothing about either
-		s.longestGap = max(now.Sub(s.heartbeatAt), s.longestGap-s.longestGap/gapDecay)
+		s.longestGap = max(min(now.Sub(s.heartbeatAt), maxGap), s.longestGap-s.longestGap/gapDecay)
 	}
 	s.heartbeatAt = now
 	s.heartbeatTerm = term

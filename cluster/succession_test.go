@@ -281,14 +281,14 @@ func TestTheSilenceLimitFollowsTheHeartbeats(t *testing.T) {
 		{"a first heartbeat", 1, 1, 0, 500 * ms},
 		{"a near leader", 1, 10, 300 * ms, 500 * ms},
 		{"a lost packet", 1, 1, 540 * ms, 900 * ms},
-		{"a long pause", 1, 1, 3000 * ms, 1250 * ms},
-		{"three quiet minutes", 1, 800, 225 * ms, 500 * ms},
+		{"a long outage", 1, 1, time.Hour, 1250 * ms},
+		{"a quiet minute", 1, 267, 225 * ms, 500 * ms},
 		{"a new leader", 2, 1, 3000 * ms, 500 * ms},
 		{"that leader is far", 2, 10, 600 * ms, 1000 * ms},
 	} {
 		for range step.heartbeats {
 			now = now.Add(step.gap)
-			s.noteHeartbeat(step.term, now)
+			s.noteHeartbeat(step.term, now, o.HeartbeatTimeout/2)
 		}
 		if got := o.silenceLimit(s.read().longestGap); got != step.want {
 			t.Errorf("after %s: the limit is %v, want %v", step.name, got, step.want)

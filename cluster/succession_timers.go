@@ -15,7 +15,7 @@ const (
 	// lowDiskFactor multiplies the timeouts of a follower with a low disk, so that others stand for election first.
 	lowDiskFactor = 3
 	// divergedFactor does the same for a diverged voter. If it still becomes leader, it sends heartbeats every tenth to
-	// fifth of its own timeout, which must be shorter than the others' timeout.
+	// fifth of its own timeout. That is within the others' timeout, but succession may replace it sooner.
 	divergedFactor = 4
 	// electionWrites is how many writes of the vote store an election may take. It needs four in a row: the term and
 	// the vote, first on the candidate and then on a voter.
