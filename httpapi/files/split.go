@@ -22,7 +22,9 @@ type SplitOptions struct {
 //   - No snippet is only a heading.
 //   - Paragraphs, lists, tables and code stay whole if they fit. Otherwise they are cut at the end of a line, a
 //     sentence or a word. Code is cut at an empty line, so that a comment stays with its command.
-//   - The parts of a table repeat its header. Code and lists stay with the sentence that introduces them, or repeat it.
+//   - Tables lose the spaces and dashes that align their columns. The parts of a table repeat its header, and a table
+//     whose header is too long for that is divided by columns.
+//   - Code and lists stay with the sentence that introduces them, or repeat it.
 //   - Embedded pictures (data: URLs and SVG) are left out.
 //
 // Time and memory are linear in the length of the text.

@@ -7,5 +7,6 @@
 //	tokens.go    estimating how many tokens a text has
 //	lines.go     the line of the file at which each snippet begins
 //	pictures.go  removing embedded pictures
+//	table.go     the padding and the parts of tables
 //	verbatim.go  cutting a text without adding or dropping anything
 package split

@@ -12,7 +12,8 @@ func (o Options) SnippetsWithLines(sections []Section, text string, firstLine in
 }
 
 // startLines returns the line at which each snippet begins in a text that begins at the given line. own has the parts
-// of each snippet that are slices of the text, in order. The result is nil if one of them is not.
+// of each snippet that are slices of the text, in order. The result is nil if one of them is not. An empty
+// part stands for a rearranged text, whose line is 0.
 func startLines(text string, line int, own [][]string) []int {
 	lines := make([]int, len(own))
 	for i, parts := range own {
@@ -23,7 +24,9 @@ func startLines(text string, line int, own [][]string) []int {
 				return nil
 			}
 			line += strings.Count(before, "\n")
-			if j == 0 {
+			if j == 0 && part == "" {
+				lines[i] = 0
+			} else if j == 0 {
 				lines[i] = line
 			}
 			line += strings.Count(part, "\n")

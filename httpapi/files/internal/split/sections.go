@@ -184,31 +184,6 @@ func fences(code string) (head, foot string) {
 	return code[:len(first)+1], foot
 }
 
-// withTable returns a paragraph, or the table in it and the text before that. goldmark's table extension is not used,
-// because it pads each row to the width of the header, which takes quadratic memory.
-func withTable(b block) []block {
-	var header, at int // the offsets of the previous line and of the current one
-	for line := range strings.Lines(b.text) {
-		if at > 0 && isDelimiterRow(line) {
-			table := block{kind: tableBlock, text: b.text[header:], head: b.text[header : at+len(line)], tight: b.tight}
-			b.text = strings.TrimRight(b.text[:header], " \t\n")
-			if strings.TrimSpace(b.text) == "" {
-				return []block{table}
-			}
-			table.tight = true
-			return []block{b, table}
-		}
-		header = at
-		at += len(line)
-	}
-	return []block{b}
-}
-
-// isDelimiterRow reports whether a line is the one below the header of a table: |---|:-:|.
-func isDelimiterRow(line string) bool {
-	return strings.Contains(line, "|") && strings.Contains(line, "-") && strings.Trim(line, "|-: \t>\n") == ""
-}
-
 // PageSections returns a section for each page of a text with form feeds.
 func PageSections(text string, _ Options) (sections []Section) {
 	for i, page := range strings.Split(Tidy(text), "\f") {

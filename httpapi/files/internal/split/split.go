@@ -38,7 +38,7 @@ type Options struct {
 // Text splits Markdown or plain text into snippets, without its embedded pictures. files.SplitText lists the rules.
 func Text(text string, o Options) []string {
 	text, _ = WithoutPictures(text)
-	return o.Snippets(MarkdownSections(text))
+	return o.Snippets(MarkdownSections(WithoutPadding(text)))
 }
 
 // Section is the text below one heading.
@@ -64,6 +64,8 @@ type block struct {
 	tight bool
 	// repeated means that an earlier snippet has the text too.
 	repeated bool
+	// rearranged means that text is no slice of the source, so that it has no line.
+	rearranged bool
 	// head and foot are the first and last lines of text that each of its parts needs: the header of a table, or the
 	// fences of code.
 	head, foot string
@@ -236,7 +238,14 @@ func (p *packer) addBlock(b block, next *block, intro string) {
 		p.add(b.parts(), intro)
 		return
 	}
-	for _, part := range b.cut(size{min(room.bytes, p.target.bytes), room.tokens}) {
+	target := size{min(room.bytes, p.target.bytes), room.tokens}
+	var parts []block
+	if b.kind == tableBlock {
+		parts = b.cutTable(target, room)
+	} else {
+		parts = b.cut(target)
+	}
+	for _, part := range parts {
 		p.appendBlock(part, intro)
 		p.open = false
 	}
@@ -279,7 +288,9 @@ func (p *packer) flush() {
 	text.WriteString(p.heading)
 	var own []string
 	for i, b := range p.blocks {
-		if !b.repeated && b.kind != headingBlock {
+		if b.rearranged {
+			own = append(own, "")
+		} else if !b.repeated && b.kind != headingBlock {
 			own = append(own, b.body())
 		}
 		switch {
@@ -305,18 +316,10 @@ func (b *block) cut(room size) (parts []block) {
 	head := b.head
 	foot := b.foot
 	rest := b.text
-	frame := sizeOf(head).plus(sizeOf(foot))
-	leavesRoom := frame.within(room.minus(room.share(contextShare))) // for a share of the body in each part
-	switch {
-	case leavesRoom && strings.TrimSpace(b.body()) != "":
+	if b.leavesRoom(room) && strings.TrimSpace(b.body()) != "" {
 		rest = b.body()
-		room = room.minus(frame)
-	case b.kind == tableBlock && room.share(2).bytes > len(tableCut):
-		// The header is too long to be repeated in full.
-		head, _ = cutFirst(head, room.share(2).minus(sizeOf(tableCut)), false)
-		head += tableCut
-		room = room.minus(sizeOf(head))
-	default:
+		room = room.minus(sizeOf(head)).minus(sizeOf(foot))
+	} else {
 		head = ""
 		foot = ""
 	}
@@ -346,8 +349,10 @@ func trimLines(text string) string {
 	return strings.TrimLeft(strings.TrimRight(text, " \t\n"), "\n")
 }
 
-// tableCut ends the shortened header of a table.
-const tableCut = "…\n"
+// leavesRoom reports whether the block's head and foot leave a share of room for its body.
+func (b *block) leavesRoom(room size) bool {
+	return sizeOf(b.head).plus(sizeOf(b.foot)).within(room.minus(room.share(contextShare)))
+}
 
 // body returns the block's text without its head and foot.
 func (b *block) body() string { return strings.TrimSuffix(strings.TrimPrefix(b.text, b.head), b.foot) }
