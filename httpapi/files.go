@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"mime"
 	"net/http"
 	"net/url"
 	"slices"
@@ -25,7 +26,7 @@ const (
 	maxSourceName = 1024
 )
 
-// checkFileType refuses a form. Otherwise the Content-Type of a file is ignored, because clients rarely know it.
+// checkFileType refuses a form. Otherwise the media type of a file is ignored, because clients rarely know it.
 func (x *exchange) checkFileType() error {
 	if strings.HasPrefix(x.mediaType(), "multipart/form-data") {
 		return apierr.New(wire.CodeUnsupportedType, "Content-Type",
@@ -84,6 +85,12 @@ func syncFolder(c *call) (*reply, error) {
 	return &reply{status: http.StatusOK, body: result}, err
 }
 
+// charset returns the encoding that the request's Content-Type declares, or "".
+func (c *call) charset() string {
+	_, parameters, _ := mime.ParseMediaType(c.g.GetHeader("Content-Type")) // a flawed header declares nothing
+	return parameters["charset"]
+}
+
 // file validates the parameters of an upload, except for its name.
 func (c *call) file() (write.File, error) {
 	f := write.File{
@@ -97,6 +104,7 @@ func (c *call) file() (write.File, error) {
 		Dates:       c.params.Get(wire.ParamDates),
 		Decimals:    c.params.Get(wire.ParamDecimals),
 		Encoding:    c.params.Get(wire.ParamEncoding),
+		Charset:     c.charset(),
 		Source:      c.params.Get(wire.ParamSource),
 		TakesOver:   c.params.Get(wire.ParamTakesOver),
 		Replace:     c.flag(wire.ParamReplace),

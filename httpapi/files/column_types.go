@@ -3,7 +3,6 @@ package files
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/json/jsontext"
 	"encoding/json/v2"
 	"errors"
@@ -62,7 +61,7 @@ type columnType struct {
 	// majority decides, so that a few damaged cells don't make the whole column text.
 	minDimension    int // see Options.minDimension
 	vectors, others int
-	dimension       int // the dimension of the column's first vector
+	dimension       int // the dimension of the column's longest vector
 }
 
 func (c *columnType) hasVectors() bool { return c.vectors > c.others }
@@ -86,7 +85,7 @@ func (c *columnType) observe(cell string) {
 	if c.minDimension > 0 {
 		if vector := parseVector(cell); len(vector) >= c.minDimension {
 			c.vectors++
-			c.dimension = cmp.Or(c.dimension, len(vector))
+			c.dimension = max(c.dimension, len(vector))
 			c.possible = 0 // a vector is kept as text until chooseVector parses it
 			return
 		}

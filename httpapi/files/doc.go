@@ -33,7 +33,8 @@
 //	mail.go, notebook.go         mail, and Jupyter notebooks
 //	json.go, exports.go          JSON, and the documents inside exports
 //	enclosing.go, parts.go       what a record inherits from the objects around it; the parts of its text
-//	message.go, branches.go      the speakers, times and discarded branches of chats
+//	message*.go, branches.go     the speakers, times, parts and discarded branches of chats
+//	markup.go                    the HTML and the struck-out parts that a record declares
 //	zones.go                     time zones
 //	table*.go, cells.go          CSV, and its numbers and dates
 //	column_types.go              PostgreSQL's JSON, arrays and booleans in CSV
@@ -41,7 +42,7 @@
 //	record.go, row.go, ids.go    the document of a record, and its id
 //	extended.go                  a document of the HTTP API that has further keys
 //	owner.go                     a file that names another owner than its caller
-//	vectors.go, columns.go       a record's vector and owner, and the note on what each column became
+//	vectors*.go, columns.go      a record's vector and owner, and the note on what each column became
 //	metric.go                    vectors that a new collection would scale
 //	split.go, chunk.go           splitting a text into snippets, and a document into writes
 //	metadata.go                  SetMetadata

@@ -3,9 +3,11 @@ package files
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/files/internal/textenc"
@@ -17,24 +19,37 @@ var ErrEncoding = textenc.ErrInvalid
 // UTF8 removes a byte order mark. If the mark indicates UTF-16, the text is converted to UTF-8.
 func UTF8(r io.Reader) io.Reader { return textenc.Unchecked(r, "") }
 
-// ownEncoding returns the encoding that the user has named for this very file. For a folder or an archive, the name
-// applies only to the files that aren't UTF-8.
-func (in *input) ownEncoding() string {
-	if in.single {
-		return in.Encoding
+// labels returns what is known of the file's encoding. declared is what the file says, or "".
+func (in *input) labels(declared string) textenc.Labels {
+	l := textenc.Labels{Shared: in.Encoding, Declared: declared}
+	if !in.single {
+		return l
 	}
-	return ""
+	l.Own = in.Encoding
+	// HTTP libraries add a charset unasked, such as "binary", so it has no more weight than a declaration.
+	if textenc.IsUTF8(in.Charset) {
+		l.Shared = in.Charset
+	} else if _, _, err := textenc.Lookup(in.Charset); err == nil || errors.Is(err, textenc.ErrUnsupported) {
+		l.Declared = cmp.Or(declared, in.Charset)
+	}
+	return l
 }
 
 // preview returns the first bytes of a file as text, which may have invalid bytes.
 func (in *input) preview(head []byte) []byte {
-	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), in.ownEncoding())) // neither reader can fail
+	l := in.labels("")
+	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), cmp.Or(l.Own, l.Declared))) // neither reader can fail
 	return text
 }
 
 // lines streams the input as UTF-8 with Unix line ends, through a buffer of this size. The file is checked first, so
 // that invalid bytes refuse all of it. In a file that can't be read twice, late ones only end the reading.
 func (in *input) lines(size int) (*bufio.Reader, error) {
+	l := in.labels("")
+	if l.Declared != "" { // only an upload, which is in memory anyway, can declare the encoding of such a file
+		text, err := in.all(limit.MaxInMemory, nil)
+		return bufio.NewReaderSize(textenc.WithUnixLineEnds(strings.NewReader(text)), size), err
+	}
 	var start bytes.Buffer // what the checks have taken from in.raw
 	ahead := &limit.Reader{R: in.raw, Left: limit.MaxTextFile, Replay: &start}
 	if in.single { // don't keep a pipe waiting
@@ -49,10 +64,10 @@ func (in *input) lines(size int) (*bufio.Reader, error) {
 		_, err := io.Copy(io.Discard, r)
 		return err
 	}
-	name := in.ownEncoding()
+	name := l.Own
 	err := check(name)
-	if errors.Is(err, ErrEncoding) {
-		name = in.Encoding
+	if errors.Is(err, ErrEncoding) && name == "" && l.Shared != "" {
+		name = l.Shared
 		err = check(name)
 	}
 	if err != nil && !errors.Is(err, limit.ErrLarge) {
@@ -70,12 +85,10 @@ func (in *input) all(maxBytes int64, declared func(raw []byte) string) (text str
 	case err != nil:
 	case int64(len(raw)) > maxBytes:
 		err = fmt.Errorf("the file has more than %d bytes", maxBytes)
-	case in.ownEncoding() != "":
-		text, in.from, err = textenc.Decode(raw, in.Encoding)
 	case declared != nil:
-		text, in.from, err = textenc.DecodeDeclared(raw, declared(raw), in.Encoding)
+		text, in.from, err = in.labels(declared(raw)).Decode(raw)
 	default:
-		text, in.from, err = textenc.DecodeDeclared(raw, "", in.Encoding)
+		text, in.from, err = in.labels("").Decode(raw)
 	}
 	return text, err
 }

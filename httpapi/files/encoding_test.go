@@ -77,11 +77,20 @@ func TestWhichEncodingApplies(t *testing.T) {
 		{"a mark of UTF-16", "f.md", encoded(t, "utf-16be", "\uFEFF"+text), "koi8-r", text},
 		{"a name before valid UTF-8", "f.csv", encoded(t, "gbk", "text\n模式"), "gbk", "模式"},
 		{"a name before a declaration", "f.html", encoded(t, "koi8-r", "<meta charset=latin1>Счёт"), "koi8-r", "Счёт"},
-		{"a declaration before valid UTF-8", "f.html", encoded(t, "gbk", "<meta charset=gbk>模式"), "", "模式"},
+		{"a name for what is ambiguous", "f.html", encoded(t, "gbk", "<meta charset=gbk>模式"), "gbk", "模式"},
 		{"a late declaration", "f.html", encoded(t, "windows-1251",
 			script+`<meta http-equiv="Content-Type" content="text/html; charset=windows-1251">Счёт`), "", "Счёт"},
 		{"a declaration in a comment", "f.html", "<!-- <meta charset=gbk> -->模式", "", "模式"},
-		{"a stale declaration", "f.html", "<meta charset=iso-8859-1>" + text, "", text},
+		{"a stale declaration", "f.html", "<meta charset=iso-8859-1>" + text, "utf-8", text},
+		{"a page that calls itself UTF-16", "f.html", "<meta charset=unicode>" + text, "", text},
+		{"an unknown declaration", "f.html", "<meta charset=none>" + text, "", text},
+		{"a mail that calls itself ASCII", "f.eml", mailPart("text/plain; charset=us-ascii", text), "", text},
+		{"a flawed parameter", "f.eml", mailPart("text/html; charset=latin1; name=a b", "<i>\xe9</i>"), "", "*é*"},
+		{"a name for a mail", "f.eml", mailPart("text/plain; charset=utf-8", "\xe9"), "latin-1", "é"},
+		{"a name for a mailbox", "f.mbox", "From a\n" + mailPart("text/plain; charset=utf-8", text), "latin-1", text},
+		{"replaced characters in UTF-16", "f.txt", encoded(t, "utf-16le", "\uFEFFa\uFFFD\u0081b"), "", "a\uFFFD\u0081b"},
+		{"the name of Windows", "f.txt", encoded(t, "shift_jis", "会議"), "CP932", "会議"},
+		{"the name of Python", "f.txt", encoded(t, "utf-16le", text), "utf_16_le", text},
 		{"XHTML", "f.xhtml", encoded(t, "koi8-r", `<?xml version="1.0" encoding="koi8-r"?><p>Счёт</p>`), "", "Счёт"},
 		{"a mail from Windows", "f.eml", "Subject: Gr\xfc\xdfe =?ISO-8859-1?q?=80?=\n" +
 			"Content-Type: text/plain; charset=iso-8859-1\n\nDon\x92t", "", "Grüße €\nDon’t"},
@@ -121,10 +130,71 @@ func TestInvalidBytesRefuseTheWholeFile(t *testing.T) {
 	}
 }
 
+func TestATextWithTwoReadingsIsRefused(t *testing.T) {
+	const cp1252, utf8 = "Spaß…", "Spa߅" // the same bytes
+	for name, content := range map[string]string{
+		"f.html":      "<meta charset=windows-1252>" + utf8,
+		"f.eml":       mailPart("text/plain; charset=iso-8859-1", utf8),
+		"f.mbox":      "From a\n" + mailPart("text/plain; charset=iso-8859-1", utf8),
+		"subject.eml": "Subject: =?iso-8859-1?q?Spa=DF=85?=\n\nx",
+	} {
+		other := encoded(t, "koi8-r", "<meta charset=koi8-r>Счёт")
+		archive := ZipOf(t, name, content, "other.html", other)
+		for _, named := range []string{"", "windows-1252"} {
+			got, _ := textsOf("f.zip", archive, Options{Encoding: named})
+			if !strings.Contains(got, cp1252) || !strings.Contains(got, utf8) || !strings.Contains(got, "--encoding") {
+				t.Errorf("%s with %q: %q", name, named, got)
+			}
+		}
+		got, _ := textsOf("f.zip", archive, Options{Encoding: "utf-8"})
+		if !strings.Contains(got, utf8) || !strings.Contains(got, "Счёт") || strings.Contains(got, "--encoding") {
+			t.Errorf("%s with utf-8: %q", name, got)
+		}
+	}
+}
+
+func TestWhatCantBeDecodedIsRefused(t *testing.T) {
+	const notes = "# Notes\r\n\r\nTea.\r\n"
+	for name, content := range map[string]string{
+		"utf-7.eml":    mailPart("text/plain; charset=utf-7", "Z+APw-rich"),
+		"korean.eml":   mailPart("text/plain; charset=iso-2022-kr", "x"),
+		"subject.eml":  "Subject: =?utf-7?q?Z+APw-rich?=\n\nx",
+		"utf-16.eml":   mailPart("text/plain; charset=utf-16", "plain"),
+		"latin.md":     notes + encoded(t, "utf-16le", "Backup"),
+		"cyrillic.txt": notes + encoded(t, "utf-16le", "Да\n"),
+		"half.txt":     "\xff\xfea\x00\x00\xd8b\x00",
+		"wrong.html":   "<meta charset=utf-8>\xe9",
+	} {
+		got, err := ReadFile("f.zip", []byte(ZipOf(t, name, content)), Options{Encoding: "windows-1252"})
+		if err != nil || len(got.Documents) > 0 || len(got.Failures) != 1 {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestTheCharsetOfAnUploadIsADeclaration(t *testing.T) {
+	for _, c := range []struct{ file, content, charset, want string }{
+		{"f.csv", "id,text\n1,caf\xe9\n", "ISO-8859-1", "café"},
+		{"f.txt", encoded(t, "utf-16le", "café"), "utf-16le", "café"},
+		{"f.txt", "café", "binary", "café"},
+		{"f.txt", "café", "ISO-8859-1", "refused"},
+		{"f.html", "<meta charset=latin1>café", "utf-8", "café"},
+		{"f.html", "<meta charset=latin1>caf\xe9", "utf-8", "café"},
+	} {
+		got, err := textsOf(c.file, c.content, Options{Charset: c.charset})
+		if errors.Is(err, ErrEncoding) {
+			got = "refused"
+		}
+		if !strings.HasSuffix(got, c.want) {
+			t.Errorf("%q as %s: got %q, %v", c.content, c.charset, got, err)
+		}
+	}
+}
+
 // SQL Server exports an empty string as NUL, and a crash leaves NUL characters in a log.
 func TestANULRefusesOnlyWhatMayBeUTF16(t *testing.T) {
 	for name, content := range map[string]string{
-		"f.csv":   "text,note\none,\x00\ntwo,x\n",
+		"f.csv":   "text,a,b\none,\x00,\x00\ntwo,x,y\n",
 		"f.jsonl": `{"text":"one"}` + "\n" + `{"text":"two"}` + "\n\x00\x00\n",
 	} {
 		if got, err := ReadFile(name, []byte(content), Options{}); err != nil || len(got.Documents) != 2 {

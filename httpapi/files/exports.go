@@ -117,8 +117,11 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 	}
 	snippets, ok := f["snippets"]
 	hasSnippets := ok && !snippets.empty
-	if hasSnippets && nativeErr != nil && f.isNative() {
-		return fail(notDocument(nativeErr)) // don't import its snippets as separate documents
+	// As an ordinary record, it would lose its expiry or its owner, and its snippets would become separate documents.
+	_, hasExpiry := f["expires_at"]
+	needsNativeForm := hasSnippets || hasExpiry && !f["expires_at"].empty || f["owner"].isFlawedOwner()
+	if needsNativeForm && nativeErr != nil && f.isNative() {
+		return fail(notDocument(nativeErr))
 	}
 	mayHaveInner := true
 	if in.isOneDocument(f) {
@@ -166,6 +169,9 @@ func (in *input) records(raw jsontext.Value, around record, depth int) []record 
 			lists[i].inherit(h)
 		}
 		return lists
+	}
+	if message := in.withTextOfParts(rec, around, depth); message != nil {
+		return message
 	}
 	if mayHaveInner && depth < maxNesting {
 		if isChat := f.find(titleNames, isScalar) != ""; isChat {
@@ -283,7 +289,7 @@ func (in *input) inside(f fields, around record, depth int) (out []record) {
 		}
 		around.speaker = ""
 		if slices.Contains(textNames, normalizeName(name)) {
-			around.speaker = speaker // Matrix and Teams have the text in an object of its own
+			around.speaker = speaker // the text may be in an object of its own
 		}
 		all := in.records(v.json, around, depth+1)
 		markDiscarded(all, discarded[name])
@@ -337,7 +343,8 @@ func isEntry(rec record) bool {
 // isKnownDocument reports whether a record has a text field, even an empty one, or is a document for another reason.
 func (in *input) isKnownDocument(rec record) bool {
 	isPresent := func(v value) bool { return string(v.json) != "null" }
-	return rec.doc != nil || rec.enclosing || rec.listed || rec.err == nil && in.findText(rec.fields, isPresent)
+	isKnown := rec.doc != nil || rec.enclosing || rec.listed || rec.hasTextOfParts
+	return isKnown || rec.err == nil && in.findText(rec.fields, isPresent)
 }
 
 // unwrap moves the fields of a wrapped document (see wrappers) to the top level, and returns the wrappers' names. The

@@ -57,6 +57,11 @@ func (in *input) extendedRecord(raw jsontext.Value, f fields, givenID string, de
 	}
 	delete(members, "snippets")
 	doc := takeKnownMembers(members)
+	for _, name := range []string{"owner", "expires_at"} {
+		if _, isFlawed := members[name]; isFlawed && isExport { // as metadata, it would restrict nothing
+			return nil, fmt.Errorf("its %s doesn't have the form of the HTTP API", name)
+		}
+	}
 	doc.Snippets = snippets
 	doc.ID = cmp.Or(doc.ID, f["id"].plain()) // the id may be a number
 	delete(members, "id")

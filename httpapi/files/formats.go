@@ -131,7 +131,9 @@ func readParquet(in *input, yield func(record) bool) error {
 	if err != nil {
 		return err
 	}
+	rows := 0
 	err = parquet.Read(file, in.Remarks, in.unpacked, isEmbeddingList, func(row *parquet.Row) bool {
+		rows++
 		for _, rec := range in.parquetRecords(row) {
 			rec.row = rec.plain && !rec.nested
 			if !yield(rec) {
@@ -141,7 +143,7 @@ func readParquet(in *input, yield func(record) bool) error {
 		return true
 	})
 	if errors.Is(err, limit.ErrLarge) {
-		return fmt.Errorf("row %d: %w", in.count+1, err)
+		return fmt.Errorf("row %d: %w", rows+1, err)
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package files
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -26,22 +27,23 @@ type ignoreRule struct {
 }
 
 // rulesAbove returns the rules that a folder inherits from the repository that it is in.
-func rulesAbove(dir string) ignoreRules {
+func rulesAbove(dir string) (ignoreRules, error) {
 	rules := ignoreRules{}
+	var unread error
 	for at := dir; ; at = filepath.Dir(at) {
 		_, err := os.Lstat(filepath.Join(at, ".git"))
 		isTop := err == nil
 		if isTop { // it is read first, because the last rule decides, and .gitignore takes precedence
-			rules.read(at, ".git/info/exclude")
+			unread = cmp.Or(unread, rules.read(at, ".git/info/exclude"))
 		}
 		if at != dir { // the walk reads the folder's own file
-			rules.read(at, ".gitignore")
+			unread = cmp.Or(unread, rules.read(at, ".gitignore"))
 		}
 		if isTop {
-			return rules
+			return rules, unread
 		}
 		if at == filepath.Dir(at) {
-			return ignoreRules{} // it is in no repository
+			return ignoreRules{}, nil // it is in no repository
 		}
 	}
 }
@@ -76,19 +78,29 @@ func (r ignoreRules) matchInArchive(name string) bool {
 // maxIgnoreFile is the size of the largest .gitignore that is read, in bytes.
 const maxIgnoreFile = 1 << 20
 
-// read adds the rules of a file in dir, if there is one.
-func (r ignoreRules) read(dir, name string) {
+// read adds the rules of a file in dir, if there is one. A file that can't be read is an error, because it may name
+// what must not be imported.
+func (r ignoreRules) read(dir, name string) error {
+	const advice = "to import the folder regardless, say --no-ignore"
 	name = filepath.Join(dir, name)
-	if info, err := os.Stat(name); err != nil || !info.Mode().IsRegular() || info.Size() > maxIgnoreFile {
-		return
+	info, err := os.Stat(name)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
 	}
-	raw, _ := os.ReadFile(name) // like git, go on without a file that can't be read
+	if info.Size() > maxIgnoreFile {
+		return fmt.Errorf("%s has more than %d bytes; %s", name, maxIgnoreFile, advice)
+	}
+	raw, err := os.ReadFile(name)
+	if err != nil {
+		return fmt.Errorf("%w; %s", err, advice)
+	}
 	text, _ := io.ReadAll(UTF8(bytes.NewReader(raw)))
 	for line := range strings.Lines(textenc.UnixLineEnds(string(text))) {
 		if rule, ok := parseIgnoreRule(validName(strings.TrimSuffix(line, "\n"))); ok {
 			r[dir] = append(r[dir], rule)
 		}
 	}
+	return nil
 }
 
 // literalBraces escapes braces, which are alternatives for doublestar, but plain characters for git.

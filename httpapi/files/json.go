@@ -293,7 +293,7 @@ const sentenceWords = 8
 
 // lacksText reports whether a record has no text, summary, title or sentence to search.
 func (in *input) lacksText(rec record) bool {
-	if rec.err != nil || rec.doc != nil || in.findText(rec.fields, hasText) {
+	if rec.err != nil || rec.doc != nil || rec.hasTextOfParts || in.findText(rec.fields, hasText) {
 		return false
 	}
 	f := rec.fields
@@ -429,6 +429,9 @@ func (v *values) object(around record, depth int) error {
 		default:
 			var value jsontext.Value
 			value, err = v.next()
+			if err == nil && namesOwner && !value.IsValid() { // the decoder is lenient, and no document would report it
+				return fmt.Errorf("%q can't be read: %w", name, json.Unmarshal(value, new(any)))
+			}
 			if err == nil && len(outer.fields) < limit.MaxTableColumns {
 				outer.fields[name] = jsonValue(value)
 				around.remember(name, outer.fields[name])

@@ -30,14 +30,14 @@ type kind struct {
 	whole bool
 	// zipped means that a file is a zip archive.
 	zipped bool
-	// version is part of Item.Hash. Increase it when the same file of this kind becomes a different document.
+	// version is part of Item.Hash. Increase it only if the stored documents of unchanged files must be replaced.
 	version int
 }
 
 // kinds lists the supported formats, in the order in which detection tries them.
 var kinds = []kind{
 	{name: "pdf", extensions: []string{".pdf"}, read: readPDF, whole: true, version: 3},
-	{name: "json", extensions: []string{".json", ".ndjson", ".jsonl", ".geojson"}, read: readJSON,
+	{name: "json", extensions: []string{".json", ".ndjson", ".jsonl", ".geojson"}, read: withVectorVote(readJSON),
 		begins: func(_ *input, head []byte) bool { return beginsJSON(head) }},
 	{name: "html", extensions: []string{".html", ".htm", ".xhtml"}, read: readHTML, whole: true, version: 3,
 		begins: func(_ *input, head []byte) bool { return beginsHTML.Match(head) }},
@@ -45,7 +45,8 @@ var kinds = []kind{
 		begins: func(_ *input, head []byte) bool { return beginsMail().Match(head) }},
 	{name: "markdown", extensions: []string{".md", ".markdown", ".mdown", ".mdx"}, read: readMarkdown, whole: true,
 		begins: func(_ *input, head []byte) bool { return frontMatter(string(head)) != nil }, version: 1},
-	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: readTable, begins: beginsTable},
+	{name: "table", extensions: []string{".csv", ".tsv", ".tab", ".psv"}, read: withVectorVote(readTable),
+		begins: beginsTable},
 	{name: "text", extensions: []string{".txt", ".text", ".rst", ".adoc", ".asciidoc", ".org", ".tex", ".log"},
 		read: readText, begins: func(*input, []byte) bool { return true }},
 	{name: "code", read: readCode, whole: true, version: 2}, // see languages
@@ -56,7 +57,7 @@ var kinds = []kind{
 	{name: "powerpoint", extensions: []string{".pptx", ".pptm", ".ppsx", ".potx"}, read: readPowerPoint,
 		whole: true, zipped: true, version: 2},
 	{name: "epub", extensions: []string{".epub"}, read: readEPUB, whole: true, zipped: true, version: 2},
-	{name: "parquet", extensions: []string{".parquet", ".pq"}, read: readParquet},
+	{name: "parquet", extensions: []string{".parquet", ".pq"}, read: withVectorVote(readParquet)},
 }
 
 // archiveKind is a zip archive of other files.

@@ -32,6 +32,10 @@ func TestSnippetsKnowTheirLines(t *testing.T) {
 		// The later parts repeat the sentence and the header, but begin at their own rows.
 		{"a.md", "See a:\n\n| x | y |\n| - | - |\n" + strings.Repeat(row, 6), []int{1, 7, 9}},
 		{"a.md", "# a\n\n![p](data:image/png;base64," + strings.Repeat("A", 400) + ")\n\n# B\n\nTwo.", []int{3, 7}},
+		{"a.md", "| x   | y |\n| ----- | - |\n" + strings.Repeat("| a cell with some words    | another one |\n", 6),
+			[]int{3, 5, 7}},
+		{"a.md", "# a\n|" + strings.Repeat("the name of a column|", 9) + "\n" + strings.Repeat("|-", 9) + "|\n" +
+			strings.Repeat("|the text of its cell", 9) + "|\n\n# B \nTwo.", []int{0, 0, 0, 0, 0, 0, 0, 0, 7}},
 		{"a.txt", "\n" + strings.Repeat(strings.Repeat("a word ", 15)+"\n\n", 2), []int{2, 4}},
 		{"a.csv", "id,text\n1,A row has no lines.\n", nil},
 		{"a.html", "<p>Neither has a page.</p>", nil},

@@ -119,9 +119,9 @@ func TestNothingIsLostSilently(t *testing.T) {
 }
 
 func TestIDsOfDifferentFilesDontCollide(t *testing.T) {
-	const bot = `{"text":"","attachments":[{"id":1,"text":"x"}]}`
+	const chat = `{"messages":[{"id":1,"text":"x"}]}`
 	dir := writeFiles(t, t.TempDir(), "a.csv", "id,text\n1,x\n", "b.csv", "id,text\n1,x\n2,y\n2,z\n",
-		"c.ndjson", `{"id":"1","content":"x"}`, "d.json", "["+bot+","+bot+"]")
+		"c.ndjson", `{"id":"1","content":"x"}`, "d.json", "["+chat+","+chat+"]")
 	want := "p/1 p/b.csv#1 p/2 line 4: document 3 has this id, too; name a field with different values with --id " +
 		"p/c.ndjson#1 p/d.json#1 p/d.json:2"
 	if got := idsIn(t, dir, Options{Prefix: "p/"}); got != want {

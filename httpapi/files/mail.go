@@ -33,7 +33,7 @@ func readMail(in *input, yield func(record) bool) error {
 		if err != nil {
 			return err
 		}
-		rec := in.message(raw)
+		rec := in.message(raw, in.labels(""))
 		if errors.Is(rec.err, ErrEncoding) {
 			return rec.err
 		}
@@ -42,7 +42,9 @@ func readMail(in *input, yield func(record) bool) error {
 		return nil
 	}
 	var raw []byte
-	flush := func() bool { return len(bytes.TrimSpace(raw)) == 0 || yield(in.message(raw)) }
+	labels := in.labels("")
+	labels.Own = "" // the messages of a mailbox have different encodings, as the files of a folder have
+	flush := func() bool { return len(bytes.TrimSpace(raw)) == 0 || yield(in.message(raw, labels)) }
 	for separates := true; ; separates = beginsMessage(r) {
 		line, err := r.ReadSlice('\n')
 		if separates {
@@ -96,6 +98,8 @@ var (
 	betweenMails = regexp.MustCompile(`\AFrom (?:.*\d\d:\d\d.*\d{4}.*\n` + anyHeader +
 		`|.*\n(?:` + anyHeader + `*?` + usualHeader + `){2})`)
 	charsetParameter = regexp.MustCompile(`charset="?([\w.:-]+)`)
+	// noCharset matches the labels by which a program says that it doesn't know the encoding (RFC 1428).
+	noCharset = regexp.MustCompile(`(?i)^(x-)?unknown`)
 	// latinWord matches the labels of encoded words that package mime decodes by itself, and unlike browsers.
 	latinWord = regexp.MustCompile(`(?i)=\?(iso-8859-1|us-ascii)\?`)
 	// quoted matches a line that got a ">" when it was written to the mailbox, so as not to look like a separator.
@@ -105,7 +109,9 @@ var (
 // mailReader reads one message. The library only divides it into parts, because it knows no charset but UTF-8.
 type mailReader struct {
 	*input
-	charset  string // the first that the message declares
+	labels   textenc.Labels
+	words    mime.WordDecoder // for the encoded words of headers, such as =?koi8-r?q?…?=
+	charset  string           // the first that the message declares
 	parts    int
 	attached []string // the names of files
 	// err refuses the message. damage does so only if no text is left.
@@ -113,7 +119,7 @@ type mailReader struct {
 }
 
 // message returns the record of one message: its text, and the fields that people search by.
-func (in *input) message(raw []byte) record {
+func (in *input) message(raw []byte, labels textenc.Labels) record {
 	if len(raw) > limit.MaxMarkup {
 		return record{err: fmt.Errorf("the message has more than %d bytes", limit.MaxMarkup)}
 	}
@@ -129,14 +135,15 @@ func (in *input) message(raw []byte) record {
 	} else if entity == nil {
 		return record{err: fmt.Errorf("not a message: %w", err)}
 	}
-	m := &mailReader{input: in}
-	if found := charsetParameter.FindSubmatch(raw); found != nil {
+	m := &mailReader{input: in, labels: labels}
+	m.words.CharsetReader = m.decodeWord
+	if found := charsetParameter.FindSubmatch(raw); found != nil && !textenc.IsUTF8(string(found[1])) {
 		m.charset = string(found[1])
 	}
 	header := entity.Header
 	f := fields{}
 	bare := fields{} // an owner is an address alone, because the name beside it varies
-	addresses := mail.AddressParser{WordDecoder: &words}
+	addresses := mail.AddressParser{WordDecoder: &m.words}
 	sender := ""
 	for _, name := range []string{"From", "To", "Cc", "Bcc"} {
 		text := m.decodeHeader(header.Get(name))
@@ -192,11 +199,16 @@ func (in *input) message(raw []byte) record {
 	return rec
 }
 
-// words decodes the encoded words of headers, such as =?koi8-r?q?…?=. It has no state.
-var words = mime.WordDecoder{CharsetReader: func(name string, r io.Reader) (io.Reader, error) {
-	_, enc, err := textenc.Lookup(name)
-	return enc.NewDecoder().Reader(r), err
-}}
+// decodeWord decodes an encoded word. A name in a multibyte encoding is too often valid UTF-8 by chance to be called
+// ambiguous, so only the label that programs write by default is doubted.
+func (m *mailReader) decodeWord(charset string, r io.Reader) (io.Reader, error) {
+	name, enc, _ := textenc.Lookup(charset)
+	if name != "" && name != "windows-1252" {
+		return enc.NewDecoder().Reader(r), nil
+	}
+	raw, err := io.ReadAll(r)
+	return strings.NewReader(m.decode(raw, charset)), err
+}
 
 // headerText returns a header in UTF-8. Headers can't declare their encoding, so it is that of the first part.
 func (m *mailReader) headerText(header string) string {
@@ -206,27 +218,31 @@ func (m *mailReader) headerText(header string) string {
 	return latinWord.ReplaceAllString(header, "=?windows-1252?")
 }
 
-// decodeHeader is like headerText, and also decodes the encoded words, unless their charset is unknown.
+// decodeHeader is like headerText, and also decodes the encoded words.
 func (m *mailReader) decodeHeader(header string) string {
 	header = m.headerText(header)
-	decoded, _ := words.DecodeHeader(header)
+	decoded, _ := m.words.DecodeHeader(header) // decodeWord has recorded any error
 	return strings.ToValidUTF8(cmp.Or(decoded, header), "\uFFFD")
 }
 
 func (m *mailReader) decode(raw []byte, charset string) string {
-	text, _, err := textenc.DecodeDeclared(raw, charset, m.Encoding)
+	labels := m.labels
+	if charset != "" && !noCharset.MatchString(charset) {
+		labels.Declared = charset
+	}
+	text, _, err := labels.Decode(raw)
 	m.err = cmp.Or(m.err, err)
 	return text
 }
 
 // text returns the text of a part and of the parts inside it. It counts those that have none.
 func (m *mailReader) text(part *message.Entity) string {
-	kind, parameters, _ := part.Header.ContentType()
+	kind, parameters := leniently(part.Header.ContentType())
 	if parts := part.MultipartReader(); parts != nil {
 		return m.joinParts(parts, kind == "multipart/alternative")
 	}
-	disposition, file, _ := part.Header.ContentDisposition()
-	isText := kind == "" || strings.HasPrefix(strings.ToLower(kind), "text/")
+	disposition, file := leniently(part.Header.ContentDisposition())
+	isText := kind == "" || strings.HasPrefix(kind, "text/")
 	if disposition == "attachment" || !isText {
 		if disposition != "inline" { // otherwise it is a picture in the text
 			name := m.decodeHeader(cmp.Or(file["filename"], parameters["name"], "without a name"))
@@ -243,6 +259,21 @@ func (m *mailReader) text(part *message.Entity) string {
 	page, err := html.Convert(m.decode(raw, cmp.Or(parameters["charset"], html.Charset(raw))), m.Remarks)
 	m.noteDamage(err)
 	return page.Text
+}
+
+// leniently takes the result of parsing a header with parameters. One flawed parameter, such as a file's name with
+// spaces and without quotation marks, must cost neither the header's value nor the other parameters.
+func leniently(value string, parameters map[string]string, err error) (string, map[string]string) {
+	if err == nil {
+		return value, parameters
+	}
+	parameters = map[string]string{}
+	for parameter := range strings.SplitSeq(value, ";") {
+		name, text, _ := strings.Cut(parameter, "=")
+		parameters[strings.ToLower(strings.TrimSpace(name))] = strings.Trim(text, "\"' \t")
+	}
+	value, _, _ = strings.Cut(value, ";")
+	return strings.ToLower(strings.TrimSpace(value)), parameters
 }
 
 const damagedMail = "damaged or missing parts of messages"

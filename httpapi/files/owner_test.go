@@ -58,3 +58,17 @@ func TestTheOwnerFieldAppliesToEveryKindOfFile(t *testing.T) {
 		}
 	}
 }
+
+func TestAFlawedOwnerOrExpiryDoesNotBecomeMetadata(t *testing.T) {
+	const export = `{"id":"a","created_at":"2024-01-01T00:00:00Z","snippets":[{"content":"x"}],"tag":1,`
+	for _, line := range []string{
+		`{"id":"a","content":"x","expires_at":"tomorrow"}`,
+		`{"id":"a","content":"x","owner":{"type":"user","name":"ana"}}`,
+		export + `"expires_at":"tomorrow"}`,
+		export + `"owner":"user/ana"}`,
+	} {
+		if got := read(t, "f.ndjson", line, Options{}); !strings.HasPrefix(got, "error: ") {
+			t.Errorf("%s: got %s", line, got)
+		}
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/files/internal/html"
 	"github.com/snipdb/snipdb/httpapi/files/internal/report"
 )
 
@@ -71,9 +70,20 @@ func partText(raw jsontext.Value, r *report.Remarks) string {
 			break
 		}
 	}
+	var remarks report.Remarks
+	if r != nil {
+		remarks = *r
+	}
 	if known == "rendered" { // of WordPress
-		doc, _ := html.Convert(text, report.Remarks{})
-		text = doc.Text
+		text = fromHTML(text, remarks)
+	} else if text != "" && len(object) > 1 {
+		labels := fields{}
+		for name, member := range object {
+			if name != known && len(member) <= shortText {
+				labels[name] = jsonValue(member)
+			}
+		}
+		text = labels.formatted(text, remarks)
 	}
 	if r == nil {
 		return text

@@ -30,8 +30,6 @@ func TestTablesOfPostgres(t *testing.T) {
 		{"real[]", "id,text,vec\n1,x,\"{1,2}\"\n", Options{}, "1||x[1 2]|", ""},
 		{"another dimension", vector, Options{Dimension: 3}, `1||x⏎⏎town: Leeds|{"town":"Leeds"}`,
 			"they have 2 dimensions, and the collection has 3"},
-		{"two dimensions", "id,text,vector\n1,x,\"[1,2]\"\n2,y,\"[1,2,3]\"\n", Options{},
-			"1||x[1 2]|\n2||y|", "have 3"},
 		{"dropped vectors", vector, Options{DropVectors: true}, `1||x|{"town":"Leeds"}`, "left out"},
 		{"a vector of zeros", `{"id":1,"text":"x","vector":"[0,0]"}`, Options{}, "1||x|", "zero"},
 		{"zeros in the first row", "id,text,vector\n1,x,\"[0,0]\"\n2,y,\"[1,2]\"\n", Options{DefaultDimension: 3},

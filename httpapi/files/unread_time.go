@@ -13,19 +13,22 @@ import (
 // else, such as a recipe's "time": "45 min", and a note about those would only distract.
 
 var (
-	// looseTimeNames are the timeNames that are also used for durations, offsets, counts and flags. The value of such a
-	// field must look like a date to be worth a note.
+	// looseTimeNames are the timeNames that are also used for durations, offsets, counts and flags.
 	looseTimeNames = []string{"time", "timestamp", "timestampms", "ts", "sent", "created", "published"}
 	// quantityNames are those among them under which a whole number is more likely a quantity than a serial number.
 	quantityNames = []string{"time", "timestampms", "sent"}
 
 	dateLike = regexp.MustCompile(strings.Join([]string{
-		`\d[./-]\d\d?[./-]\d`,                // 05/03/24
-		`\d[- ]\pL{3}[- ]\d\d\b`,             // 05-Mar-24
+		`\d[./-]\d\d?[./-]\d`,       // 05/03/24
+		`\d[- ]\pL{3}[- ]\d\d\b`,    // 05 Mar 24
+		`\d[./-] ?\pL{3,}[./-] ?\d`, // 05/Mar/24
+		`(?i:\b(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*\.? \d)`, // March 5th
 		`[^\d.](19|20)\d\d(\D|$)`,            // 5. März 2024
 		`^(19|20)\d\d([-/年년]|[01]\d[0-3]\d)`, // 2024年3月5日, 20240305
 		` ago$`,
 	}, "|"))
+	// offsetLike matches a position in a recording, or a short number.
+	offsetLike = regexp.MustCompile(`^[-+]?(\d{1,3}|\d+:[\d:.,]+( *-+>? *[\d:.,]+)?|[\d.,]+ ?[a-z]{1,3})$`)
 	// noTime matches what programs write for an unknown time: a text without digits, zeros, -1, and the epochs of .NET
 	// and Unix.
 	noTime = regexp.MustCompile(`^[^1-9]*$|^-1$|^(0001|1970)-01-01`)
@@ -62,7 +65,9 @@ func (v value) isMeantAsTime(name string) bool {
 	if _, err := strconv.ParseFloat(number, 64); err == nil && strings.Contains(number, ".") {
 		return false // an offset or a duration, whose digits may happen to look like a year
 	}
-	return dateLike.MatchString(text)
+	// No list of forms is complete. So only where a quantity is usual must a value look like a date.
+	mayBeQuantity := slices.Contains(quantityNames, name) || v.text == ""
+	return dateLike.MatchString(text) || !mayBeQuantity && !offsetLike.MatchString(text)
 }
 
 // noteUnreadTime tells the user if a record's document lacks a time that the file seems to give it.

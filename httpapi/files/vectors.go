@@ -16,9 +16,9 @@ import (
 )
 
 // This file finds the vector of a record. A vector is either a JSON list, or a string such as "[1,2]", which pgvector
-// writes. The two are treated differently if the collection has another dimension. A list is sent anyway, and the node
-// refuses the document. A string is left out, and the document is stored without it: released versions import such a
-// table into any collection, and that must keep working.
+// writes. The two are treated differently if the file's vectors don't fit the collection. A list is sent anyway, and
+// the node refuses the document. A string is left out, and the document is stored without it: released versions import
+// such a table into any collection, and that must keep working.
 
 // shortVectorName matches column names that abbreviate "vector" or "embedding", such as "title_vec".
 var shortVectorName = regexp.MustCompile(`(?i)(^|_)(vec|emb|embed)($|_)`)
@@ -120,7 +120,7 @@ func (in *input) chooseVector(rec *record) error {
 		return nil
 	}
 	rec.typed = true
-	why := in.whyNoVectors(len(vector), rec.namedVector)
+	why := in.whyNoVectors(in.usualDimension(name, len(vector)), rec.namedVector)
 	if why == "" && snippet.VectorOf(vector).Validate() != nil {
 		why = "all their numbers are zero"
 		rec.nullVector = true // a zero vector is a placeholder, and must not decide the collection's dimension
@@ -131,6 +131,9 @@ func (in *input) chooseVector(rec *record) error {
 		in.Note(fmt.Sprintf("the vectors in %.60q are left out, and the collection's embedder, if it has one, "+
 			"embeds the texts: %s", name, why))
 		return nil
+	}
+	if err := in.checkDimension(name, len(vector)); err != nil {
+		return err
 	}
 	rec.vector = vector
 	in.columns.add(name, fmt.Sprintf("vector of %d dimensions", len(vector)))
@@ -272,7 +275,7 @@ func listsIn(v value) (lists []jsontext.Value) {
 // listVector finds the record's vector among its JSON lists, removes that field, and returns the vector. If there are
 // several vectors, it can't tell which belongs to the text, so it leaves them as metadata and returns nil. With
 // DropVectors, it removes them all.
-func (in *input) listVector(rec *record) (vector wire.Floats) {
+func (in *input) listVector(rec *record) (vector wire.Floats, err error) {
 	f := rec.fields
 	var found []string
 	for name, v := range f {
@@ -301,15 +304,17 @@ func (in *input) listVector(rec *record) (vector wire.Floats) {
 		in.LeaveOut(otherVectors, len(found))
 		vector = nil
 	case rec.vector != nil: // the vector came from a string, so the lists are metadata
-		return nil
+		return nil, nil
 	case len(found) > 1:
 		in.Note("a record has several vectors, which stay metadata; name one with --vector to leave the others out")
-		return nil
+		return nil, nil
+	case len(found) == 1:
+		err = in.checkDimension(found[0], len(vector))
 	}
 	for _, name := range found {
 		delete(f, name)
 	}
-	return vector
+	return vector, err
 }
 
 // dropVectors removes the vectors from snippets that have the form of the HTTP API, as in an export.

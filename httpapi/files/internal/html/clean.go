@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"golang.org/x/net/html"
 
@@ -437,6 +438,8 @@ func (c *cleaner) inline(node *html.Node, e *styledElement, around ancestry) (st
 	}
 	if isBox(e) && !isDropCap(node, e) && !around.code {
 		before, after = " "+before, after+" "
+	} else if isInlineBox(node, e) && !around.code {
+		c.separate(node)
 	}
 	if state := attribute(node, "aria-checked"); state == "true" || state == "false" {
 		before = " " + markup.CheckBox(state == "true") + " "
@@ -459,7 +462,7 @@ func isUsefulAddress(href string) bool {
 // isBox reports whether a style takes an inline element out of its line, so that its words don't continue others.
 func isBox(e *styledElement) bool {
 	switch e.style["display"] {
-	case "block", "flex", "grid", "list-item", "table-row", "table-cell":
+	case "block", "flow-root", "flex", "grid", "list-item", "table", "table-row", "table-cell":
 		return true
 	}
 	if e.style["float"] == "right" {
@@ -470,6 +473,29 @@ func isBox(e *styledElement) bool {
 	}
 	container := e.parent.style["display"] // each child of a flex or grid container is a box
 	return strings.HasSuffix(container, "flex") || container == "grid"
+}
+
+// isInlineBox reports whether an element is a box within its line, as a tag or a badge is. A single letter isn't: pages
+// make a box of each letter of a word to animate it.
+func isInlineBox(node *html.Node, e *styledElement) bool {
+	if !strings.HasPrefix(e.style["display"], "inline-") && e.style["float"] != "left" || isDropCap(node, e) {
+		return false
+	}
+	text, _ := onlyText(node)
+	first := firstRune(text)
+	return text != string(first) || !unicode.IsLetter(first)
+}
+
+// separate puts a space on each side of an element where another word may touch it.
+func (c *cleaner) separate(node *html.Node) {
+	before := c.line.textAt(len(c.line) - 1)
+	if strings.TrimRightFunc(before, markup.IsAlphanumeric) != before {
+		node.InsertBefore(textNode(" "), node.FirstChild)
+	}
+	next := node.NextSibling
+	if next == nil || next.Type != html.TextNode || markup.IsAlphanumeric(firstRune(next.Data)) {
+		node.AppendChild(textNode(" "))
+	}
 }
 
 // isNoteMark reports whether a link is a footnote's marker, even if it isn't in superscript. The CSS that raises a

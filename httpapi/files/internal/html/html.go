@@ -2,6 +2,7 @@ package html
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -17,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	"github.com/snipdb/snipdb/httpapi/files/internal/markup"
 	"github.com/snipdb/snipdb/httpapi/files/internal/report"
+	"github.com/snipdb/snipdb/httpapi/files/internal/textenc"
 )
 
 var (
@@ -33,6 +35,28 @@ func FromXHTML(page string) string {
 	return strings.ReplaceAll(selfClosing.ReplaceAllString(page, "<$1$2></$1>"), "</br>", "")
 }
 
+// withCDATAAsText rewrites the CDATA sections of a page, which an HTML parser would take for comments. Confluence has
+// its code there.
+func withCDATAAsText(page string) string {
+	const begin, end = "<![CDATA[", "]]>"
+	if !strings.Contains(page, begin) {
+		return page
+	}
+	var out strings.Builder
+	tokens := html.NewTokenizer(strings.NewReader(page))
+	tokens.AllowCDATA(true)
+	for kind := tokens.Next(); kind != html.ErrorToken; kind = tokens.Next() {
+		raw := string(tokens.Raw())
+		if text, ok := strings.CutPrefix(raw, begin); ok {
+			raw = html.EscapeString(strings.TrimSuffix(text, end))
+		} else if name, _ := tokens.TagName(); string(name) == "ac:plain-text-body" && kind != html.SelfClosingTagToken {
+			raw = strings.Replace(raw, string(name), "pre", 1)
+		}
+		out.WriteString(raw)
+	}
+	return out.String()
+}
+
 // charsetTag matches the three tags that declare an encoding.
 var charsetTag = regexp.MustCompile(`(?i)\A<(?:meta(?:\s+[\w-]+=(?:"[^"]*"|[^\s"']+))*\s+charset|` +
 	`meta\s[^>]*;\s*charset|\?xml\s[^>]*encoding)\s*=\s*["']?([\w:.-]+)`)
@@ -41,8 +65,13 @@ var charsetTag = regexp.MustCompile(`(?i)\A<(?:meta(?:\s+[\w-]+=(?:"[^"]*"|[^\s"
 func Charset(page []byte) string {
 	tokens := html.NewTokenizer(bytes.NewReader(page))
 	for tokens.Next() != html.ErrorToken && !bytes.HasPrefix(tokens.Raw(), []byte("<body")) {
-		// A page in which the declaration can be read as ASCII isn't UTF-16, whatever it says.
-		if m := charsetTag.FindSubmatch(tokens.Raw()); m != nil && !bytes.HasSuffix(m[1], []byte("-16")) {
+		m := charsetTag.FindSubmatch(tokens.Raw())
+		if m == nil {
+			continue
+		}
+		// As in browsers, an unknown name declares nothing, and a page whose declaration reads as ASCII is no UTF-16.
+		name, _, err := textenc.Lookup(string(m[1]))
+		if err == nil && !strings.HasPrefix(name, "utf-16") || errors.Is(err, textenc.ErrUnsupported) {
 			return string(m[1])
 		}
 	}
@@ -84,6 +113,7 @@ type LinkedFiles interface {
 
 // parseHTML parses a page as a browser without scripts does, so that the content of <noscript> is elements.
 func parseHTML(page string) (*html.Node, error) {
+	page = withCDATAAsText(page)
 	if tooManyElements(page) {
 		return nil, limit.ErrElements
 	}

@@ -73,7 +73,7 @@ func (b *book) page(part string) (text string) {
 		if len(raw) > limit.MaxMarkup {
 			return limit.ErrTooMuchText
 		}
-		text, _, err = textenc.DecodeDeclared(raw, html.Charset(raw), b.encoding)
+		text, _, err = textenc.Labels{Shared: b.encoding, Declared: html.Charset(raw)}.Decode(raw)
 		return err
 	})
 	return text

@@ -7,13 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
-	"golang.org/x/text/encoding/htmlindex"
-	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
@@ -22,25 +20,9 @@ import (
 const BOM = "\uFEFF"
 
 // ErrInvalid is the error for bytes that are no text in the encoding in which they are read.
-var ErrInvalid = errors.New("name its encoding with --encoding, such as windows-1252 for a file from Excel")
+var ErrInvalid = errors.New("name its encoding with --encoding")
 
-// Lookup returns the encoding that browsers know by a name, and its canonical name. For UTF-8 and "", that name is "",
-// and the encoding changes nothing. So it is with an error.
-func Lookup(name string) (string, encoding.Encoding, error) {
-	enc, err := htmlindex.Get(cmp.Or(name, "utf-8"))
-	if err != nil { // IANA also has the DOS code pages, which spreadsheets still write
-		if enc, err := ianaindex.IANA.Encoding(name); err == nil && enc != nil {
-			return strings.ToLower(name), enc, nil
-		}
-		return "", encoding.Nop, fmt.Errorf(
-			"there is no encoding %q; try windows-1252, cp850, iso-8859-2, koi8-r, shift_jis or gbk", name)
-	}
-	if enc == unicode.UTF8 {
-		return "", encoding.Nop, nil
-	}
-	canonical, err := htmlindex.Name(enc)
-	return canonical, enc, err
-}
+var errUnnamed = fmt.Errorf("%w, such as windows-1252 for a file from Excel", ErrInvalid)
 
 // Unchecked converts text to UTF-8 from the encoding of its byte order mark, or else from the named one.
 func Unchecked(r io.Reader, name string) io.Reader {
@@ -53,64 +35,73 @@ func NewReader(r io.Reader, name string) (text io.Reader, from string) {
 	raw := bufio.NewReader(r)
 	head, _ := raw.Peek(len(BOM)) // an error comes again with the next read
 	from, _, _ = Lookup(name)
-	switch {
-	case bytes.HasPrefix(head, []byte(BOM)):
-		from = ""
-	case bytes.HasPrefix(head, []byte("\xff\xfe")), bytes.HasPrefix(head, []byte("\xfe\xff")):
-		from = "utf-16"
+	if marked, ok := markOf(head); ok {
+		from = marked
 	}
-	return transform.NewReader(Unchecked(raw, name), &validator{from: from}), from
+	_, enc, _ := Lookup(name)
+	decoder := unicode.BOMOverride(enc.NewDecoder())
+	if strings.HasPrefix(from, "utf-16") {
+		decoder = strictUTF16{decoder}
+	}
+	return transform.NewReader(transform.NewReader(raw, decoder), &validator{from: from}), from
 }
 
-// Decode is NewReader for a whole text.
-func Decode(raw []byte, name string) (text, from string, err error) {
-	r, from := NewReader(bytes.NewReader(raw), name)
-	var out strings.Builder
-	out.Grow(len(raw))
-	_, err = io.Copy(&out, r)
-	return out.String(), from, err
+// markOf returns the encoding of the byte order mark that a text begins with: "utf-16", or "" for UTF-8.
+func markOf(head []byte) (name string, ok bool) {
+	if bytes.HasPrefix(head, []byte("\xff\xfe")) || bytes.HasPrefix(head, []byte("\xfe\xff")) {
+		return "utf-16", true
+	}
+	return "", bytes.HasPrefix(head, []byte(BOM))
 }
 
-// DecodeDeclared decodes a page or a part of a message in the encoding that it declares. Declarations outlive
-// conversions, so a text that isn't valid in that encoding is read as UTF-8, or else in the named one.
-func DecodeDeclared(raw []byte, declared, named string) (text, from string, err error) {
-	_, enc, _ := Lookup(declared)
-	_, acceptsAnything := enc.(*charmap.Charmap)
-	names := []string{declared, "", named}
-	if acceptsAnything {
-		names = []string{"", declared, named}
+// strictUTF16 fails where its decoder writes a U+FFFD that the input doesn't have, as for half of a surrogate pair.
+type strictUTF16 struct{ transform.Transformer }
+
+func (s strictUTF16) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = s.Transformer.Transform(dst, src, atEOF)
+	written := bytes.Count(src[:nSrc], []byte("\xfd\xff")) + bytes.Count(src[:nSrc], []byte("\xff\xfd"))
+	if bytes.Count(dst[:nDst], []byte("\uFFFD")) > written {
+		return 0, 0, fmt.Errorf("it is not valid UTF-16 text; %w", errUnnamed)
 	}
-	for _, name := range names {
-		if text, from, err = Decode(raw, name); err == nil {
-			break
-		}
-	}
-	return text, from, err
+	return nDst, nSrc, err
 }
+
+// embeddedUTF16 matches UTF-16 inside another text: a Latin letter, a line end of Windows, or the end of a Greek,
+// Cyrillic, Hebrew or Arabic word. It doesn't match the NULs that SQL Server writes for empty cells, or a crash leaves.
+var embeddedUTF16 = regexp.MustCompile(`\x00[\w .]\x00|\r\x00\n|[\x03-\x06][ \n]\x00`)
 
 // validator passes UTF-8 through, until it meets a sign of the wrong encoding.
 type validator struct {
 	transform.NopResetter
 	from  string
 	lines int
+	tail  []byte // the end of the last chunk, in which a match of embeddedUTF16 may begin
 }
 
 func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
 	nDst, nSrc, err = encoding.UTF8Validator.Transform(dst, src, atEOF)
 	valid := dst[:nDst]
-	// Two encodings can pass for UTF-8. ISO-2022-JP has this escape, and UTF-16 a NUL by the end of its first line.
-	valid, _, _ = bytes.Cut(valid, []byte("\x1b$B"))
+	// Two encodings can pass for UTF-8. ISO 2022 has this escape, and UTF-16 a NUL by the end of its first line.
+	valid, _, _ = bytes.Cut(valid, []byte("\x1b$"))
 	if at := bytes.IndexByte(valid, 0); at >= 0 && v.lines == 0 && !bytes.Contains(valid[:max(at-1, 0)], []byte("\n")) {
-		return 0, 0, fmt.Errorf("line 1 has a NUL character, as UTF-16 has; remove it, or %w", ErrInvalid)
+		return 0, 0, fmt.Errorf("line 1 has a NUL character, as UTF-16 has; remove it, or %w", errUnnamed)
 	}
-	if v.from != "" {
+	v.tail = append(v.tail[:copy(v.tail, v.tail[max(len(v.tail)-2, 0):])], valid...)
+	if bytes.IndexByte(v.tail, 0) >= 0 {
+		if at := embeddedUTF16.FindIndex(v.tail); at != nil {
+			before := valid[:max(at[0]-(len(v.tail)-len(valid)), 0)]
+			return 0, 0, fmt.Errorf("line %d has UTF-16 inside another encoding, as PowerShell's >> appends it; "+
+				"save the whole file in one encoding", v.lines+bytes.Count(before, []byte("\n"))+1)
+		}
+	}
+	if v.from != "" && !strings.HasPrefix(v.from, "utf-16") {
 		if at := bytes.IndexFunc(valid, isUnassigned); at >= 0 {
 			valid = valid[:at]
 		}
 	}
 	v.lines += bytes.Count(valid, []byte("\n"))
 	if len(valid) < nDst || errors.Is(err, encoding.ErrInvalidUTF8) {
-		return 0, 0, fmt.Errorf("line %d is not valid %s text; %w", v.lines+1, cmp.Or(v.from, "UTF-8"), ErrInvalid)
+		return 0, 0, fmt.Errorf("line %d is not valid %s text; %w", v.lines+1, cmp.Or(v.from, "UTF-8"), errUnnamed)
 	}
 	return nDst, nSrc, err
 }
