@@ -78,10 +78,9 @@ func (r ignoreRules) matchInArchive(name string) bool {
 // maxIgnoreFile is the size of the largest .gitignore that is read, in bytes.
 const maxIgnoreFile = 1 << 20
 
-// read adds the rules of a file in dir, if there is one. A file that can't be read is an error, because it may name
-// what must not be imported.
+// read adds the rules of a file in dir, if there is one. A file that can't be read is an error.
 func (r ignoreRules) read(dir, name string) error {
-	const advice = "to import the folder regardless, say --no-ignore"
+	const advice = "it may name files that must not be imported, so repair or remove it"
 	name = filepath.Join(dir, name)
 	info, err := os.Stat(name)
 	if err != nil || !info.Mode().IsRegular() {

@@ -202,7 +202,9 @@ func (b *block) byColumns(room size) (tables []block) {
 			if to == len(header) { // a row may have more cells than the header
 				end = len(row)
 			}
-			text = append(text, line(row, end))
+			if from == 0 || strings.TrimSpace(strings.Join(row[from:min(end, len(row))], "")) != "" {
+				text = append(text, line(row, end))
+			}
 			if len(row) > to {
 				remaining = append(remaining, row)
 			}
