@@ -61,7 +61,7 @@ func renderBatch(r *command.Result, operations []write.OperationBody) *wire.Batc
 		result := wire.OperationResult{
 			Op:       operations[i].Op,
 			ID:       operations[i].ID,
-			Status:   appliedStatus[item.GetOutcome()],
+			Status:   apierr.AppliedStatus[item.GetOutcome()],
 			Revision: r.GetIndex(),
 			Updated:  int(item.GetUpdated()),
 		}

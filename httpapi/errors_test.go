@@ -104,7 +104,7 @@ func TestEveryOutcomeHasAStatus(t *testing.T) {
 		if o == command.Outcome_OUTCOME_UNSPECIFIED {
 			continue
 		}
-		_, ok := appliedStatus[o]
+		_, ok := apierr.AppliedStatus[o]
 		_, refuses := errors.AsType[*apierr.Error](apierr.Refusal(&command.Result{Outcome: o}, false))
 		if ok == refuses || ok != o.Applied() {
 			t.Errorf("%s: applied %v, refused %v", name, ok, refuses)

@@ -127,7 +127,7 @@ func TestOwnersGetInWhenAllConnectionsAreTaken(t *testing.T) {
 // The lines of all imports share one window.
 func TestAnImportDoesNotWaitForAllLinesOfAnotherOwner(t *testing.T) {
 	const window = 2
-	n := startShared(t, func(o *settings) { o.ImportWindow = window })
+	n := startShared(t, func(o *settings) { o.Import.Window = window })
 	proposed, proceed := make(chan fair.Owner, 100), make(chan struct{})
 	n.onPropose = func(ctx context.Context, _ *command.Command) error {
 		proposed <- fair.OwnerOf(ctx)
@@ -141,7 +141,7 @@ func TestAnImportDoesNotWaitForAllLinesOfAnotherOwner(t *testing.T) {
 				fmt.Sprintf("{\"id\":\"%s1\"}\n{\"id\":\"%[1]s2\"}", id))
 		})
 		waitFor(t, "the lines", func() bool {
-			held, w := n.server.imported.Load()
+			held, w := n.server.importer.Proposed.Load()
 			return held == window && w == waiting
 		})
 	}

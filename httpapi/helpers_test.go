@@ -45,7 +45,7 @@ func startNode(tb testing.TB, change func(*settings)) *node {
 	tb.Helper()
 	o := newSettings(Options{Parser: sandbox.NewPool(sandbox.Options{Command: []string{os.Args[0], parseArgument}})})
 	// These tests may get little CPU time. A test that is about a deadline sets its own.
-	o.DefaultTimeout, o.ImportIdle = time.Minute, time.Minute
+	o.DefaultTimeout, o.Import.Idle = time.Minute, time.Minute
 	o.DrainTime = time.Millisecond
 	if change != nil {
 		change(&o)

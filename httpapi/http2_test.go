@@ -37,8 +37,8 @@ func TestSlowImportsOverHTTP2(t *testing.T) {
 	secure := http2(t)
 	n := startNode(t, func(o *settings) {
 		secure(o)
-		o.ImportWindow = 2 // one for each
-		o.ImportIdle = idle
+		o.Import.Window = 2 // one for each
+		o.Import.Idle = idle
 	})
 	holding, release := make(chan struct{}, 2), make(chan struct{})
 	n.onPropose = func(_ context.Context, c *command.Command) error {

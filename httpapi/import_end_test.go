@@ -20,7 +20,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -289,7 +288,7 @@ func (n *node) sendFirst(tb testing.TB, query string) (answers int, last wire.Im
 
 //test:timed
 func TestImportWhoseAnswersAreNotRead(t *testing.T) {
-	leader, follower := startPair(t, func(o *settings) { o.ImportStall = 200 * time.Millisecond })
+	leader, follower := startPair(t, func(o *settings) { o.Import.Stall = 200 * time.Millisecond })
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
 		answers, last := n.sendFirst(t, "")
 		if last.LastLine != answers || last.Code != string(wire.CodeTimeout) ||
@@ -324,18 +323,4 @@ func TestImportWithErrorsOnly(t *testing.T) {
 		t, 400, nil, "POST", "/v1/collections/c/import?results=some", importBody(1), "Content-Type",
 		wire.TypeNDJSON,
 	)
-}
-
-// An earlier line for the same document may have ended the import with an unknown outcome, and be applied later.
-func TestAnImportThatHasGivenUpProposesNoLine(t *testing.T) {
-	n := startNode(t, nil)
-	x := &exchange{call: call{s: &n.server.service, timeout: time.Minute}}
-	x.write = n.server.writer.Begin(t.Context(), write.Request{Collection: "c"})
-	waits, giveUp := context.WithCancelCause(t.Context())
-	giveUp(contract.ErrShutdown)
-	im := &importRun{x: x}
-	err := im.apply(t.Context(), waits, &importLine{in: wire.DocumentInput{ID: "d"}})
-	if !errors.Is(err, contract.ErrShutdown) {
-		t.Errorf("the line ends with %v", err)
-	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -26,9 +27,9 @@ func TestAnUnfinishedLineGivesUpTheOverdraft(t *testing.T) {
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 1 << 20 // the first piece of a long line needs the overdraft
 		o.MaxTimeout = time.Millisecond
-		o.ImportIdle = time.Hour
+		o.Import.Idle = time.Hour
 	})
-	results := n.heldImport(t, "", strings.Repeat(" ", importBuffer+1))
+	results := n.heldImport(t, "", strings.Repeat(" ", ndjson.BufferBytes+1))
 	if last := results[0]; last.Code != string(wire.CodeTimeout) || !strings.Contains(last.Detail, "a long line") {
 		t.Errorf("got %+v", results)
 	}
@@ -39,19 +40,19 @@ func TestAnUnfinishedLineIsChargedOnlyItsText(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		o.Registerer = registry
 		o.Gatherer = registry
-		o.ImportIdle = time.Hour
+		o.Import.Idle = time.Hour
 	})
 	w, resp := n.openImport(t, "")
 	defer func() { _ = w.Close() }()
-	_, _ = io.WriteString(w, strings.Repeat(" ", importBuffer))
+	_, _ = io.WriteString(w, strings.Repeat(" ", ndjson.BufferBytes))
 	var reserved float64
 	waitFor(t, "the charge", func() bool {
 		_, value, _ := strings.Cut(string(n.do(t, "GET", "/metrics", "").body), "\nsnipdb_httpapi_body_memory_bytes ")
 		_, _ = fmt.Sscan(value, &reserved)
 		return reserved > 0
 	})
-	if reserved >= 2*importBuffer {
-		t.Errorf("%v bytes are reserved for %d", reserved, importBuffer)
+	if reserved >= 2*ndjson.BufferBytes {
+		t.Errorf("%v bytes are reserved for %d", reserved, ndjson.BufferBytes)
 	}
 	_, _ = io.WriteString(w, `{"id":"d"}`)
 	_ = w.Close()
@@ -63,8 +64,8 @@ func TestImportsThatWaitForARateLimitLeaveMemoryForOthers(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := startNode(t, func(o *settings) {
 				o.MemoryLimit = 8 << 20
-				o.ImportWindowBytes = o.MemoryLimit / 64
-				o.ImportIdle = time.Hour
+				o.Import.WindowBytes = o.MemoryLimit / 64
+				o.Import.Idle = time.Hour
 			})
 			n.want(t, 200, nil, "PUT", "/v1/cluster/limits",
 				`{"rate_limits":[{"scope":"collection","name":"c","writes_per_second":0.001,"burst":1}]}`)

@@ -15,7 +15,7 @@ func TestImportsThatWaitForARateLimitHavePermitsOfTheirOwn(t *testing.T) {
 		t.Helper()
 		waitFor(t, "the permits", func() bool {
 			served, _ := n.server.gates[classBulk].Load()
-			held, _ := n.server.throttled.Load()
+			held, _ := n.server.importer.Throttled.Load()
 			return served == bulk && int(held) == throttled
 		})
 	}

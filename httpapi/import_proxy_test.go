@@ -52,7 +52,7 @@ var importPeers = map[string]importPeer{
 
 func TestImportAnswersOnlyAfterItsBody(t *testing.T) {
 	check := func(name string, peer importPeer, hold time.Duration) {
-		n := startNode(t, func(o *settings) { o.ImportHold = hold })
+		n := startNode(t, func(o *settings) { o.Import.Hold = hold })
 		half := importBody(50)
 		conn := peer.begin(t, n, 2*len(half), half)
 		waitFor(t, "the first half", func() bool { return n.lines("applied") == 50 })
@@ -73,7 +73,7 @@ func TestImportAnswersOnlyAfterItsBody(t *testing.T) {
 }
 
 func TestImportOfAKnownLengthAnswersAClientThatWaits(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.ImportHold = time.Millisecond })
+	n := startNode(t, func(o *settings) { o.Import.Hold = time.Millisecond })
 	line := importBody(1)
 	for name, peer := range importPeers {
 		conn := peer.begin(t, n, 2*len(line), line)
@@ -91,8 +91,8 @@ func TestImportOfAKnownLengthAnswersAClientThatWaits(t *testing.T) {
 // The clients give up an import without progress, so results must not wait for the later lines to be written.
 func TestSlowImportShowsProgressBehindAProxy(t *testing.T) {
 	n := startNode(t, func(o *settings) {
-		o.ImportWindow = 2
-		o.ImportWindowBytes = 1 << 19 // less than the body, as on a small node
+		o.Import.Window = 2
+		o.Import.WindowBytes = 1 << 19 // less than the body, as on a small node
 	})
 	n.proposeInOrder(map[string]func() (bool, error){"d1": func() (bool, error) { return false, nil }})
 	body := importBody(10) + strings.Repeat("\n", 1<<20)
@@ -105,8 +105,8 @@ func TestSlowImportShowsProgressBehindAProxy(t *testing.T) {
 
 func TestImportWithTooManyResultsToHoldSaysWhatToDo(t *testing.T) {
 	n := startNode(t, func(o *settings) {
-		o.ImportWindowBytes = 1000
-		o.ImportStall = 200 * time.Millisecond
+		o.Import.WindowBytes = 1000
+		o.Import.Stall = 200 * time.Millisecond
 	})
 	conn := defaultNginx.begin(t, n, 1<<20, importBody(50))
 	results := answersOf(t, importResponse(t, conn))

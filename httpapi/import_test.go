@@ -125,7 +125,7 @@ func TestImportDuringAnOverload(t *testing.T) {
 // Several concurrent imports together must not fill the queue for writes.
 func TestImportWindowIsShared(t *testing.T) {
 	const window = 4
-	n := startNode(t, func(o *settings) { o.ImportWindow = window })
+	n := startNode(t, func(o *settings) { o.Import.Window = window })
 	var proposed atomic.Int64
 	n.onPropose = func(ctx context.Context, _ *command.Command) error {
 		defer proposed.Add(-1)
@@ -147,7 +147,7 @@ func TestImportWindowIsShared(t *testing.T) {
 }
 
 func TestImportEndsWithoutALeader(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.ImportWindow = 4 })
+	n := startNode(t, func(o *settings) { o.Import.Window = 4 })
 	var proposals atomic.Int64
 	n.onPropose = func(context.Context, *command.Command) error {
 		if proposals.Add(1) > 20 {
@@ -213,7 +213,7 @@ func TestImportBackpressure(t *testing.T) {
 		t.Skip("waits for seconds")
 	}
 	n := startNode(t, func(o *settings) {
-		o.ImportWindow, o.ImportIdle, o.ImportStall = 8, 500*time.Millisecond, 2*time.Second
+		o.Import.Window, o.Import.Idle, o.Import.Stall = 8, 500*time.Millisecond, 2*time.Second
 	})
 	conn := n.startRequest(t, "POST", "/v1/collections/c/import", wire.TypeNDJSON, 1e9)
 	_ = conn.SetReadBuffer(4 << 10)
@@ -238,7 +238,7 @@ func TestImportBackpressure(t *testing.T) {
 }
 
 func TestImportOfALineThatIsLongerThanTheWindow(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.ImportWindowBytes = 100 })
+	n := startNode(t, func(o *settings) { o.Import.WindowBytes = 100 })
 	results := n.imported(t, "", `{"id":"a","content":"`+strings.Repeat("x", 200)+`"}`+"\n"+`{"id":"b"}`)
 	if last := results[len(results)-1]; last.Applied != 2 {
 		t.Errorf("%+v", last)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -157,7 +158,7 @@ var wordSchemas = map[string]object{
 		wire.OpAppend, wire.OpPutSnippet, wire.OpPatchSnippet, wire.OpDeleteSnippet, wire.OpPutEmbeddings,
 		wire.OpDeleteOwner, wire.OpPutCollection, wire.OpDeleteCollection,
 	),
-	"ImportResults": oneOf("all", resultsErrors),
+	"ImportResults": oneOf("all", ndjson.ResultsErrors),
 	"TokenRole":     oneOf("read", "write", "admin"),
 	"VectorForm":    oneOf("true", "array", "base64", "false"),
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/localuser"
 	"github.com/snipdb/snipdb/httpapi/files/sandbox"
+	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
@@ -131,20 +132,7 @@ type settings struct {
 	// OpenAI's clients wait ten minutes, so with less than that they get to see the error.
 	EmbedTimeout time.Duration
 
-	// ImportWindow is how many lines of one import are in flight, ImportWindowBytes
-	// how many bytes they have; at least one line. All imports together propose
-	// ImportWindow lines at a time, so that they leave room for other writes.
-	ImportWindow      int
-	ImportWindowBytes int64
-	// ImportHold is how long the node waits for more of an import's body before it begins the response. See
-	// transport.Hold.
-	ImportHold time.Duration
-	// ImportIdle ends an import whose client sends nothing for that long.
-	ImportIdle time.Duration
-	// ImportStall ends an import whose client doesn't read its answers for that long.
-	ImportStall time.Duration
-	// ImportRetry is how long a line of an import is retried while the node is overloaded.
-	ImportRetry time.Duration
+	Import ndjson.Limits
 }
 
 // newSettings fills in the defaults.
@@ -180,12 +168,15 @@ func newSettings(o Options) settings {
 		DefaultTimeout:      10 * time.Second,
 		MaxTimeout:          time.Minute,
 		EmbedTimeout:        9 * time.Minute,
-		ImportWindow:        1024,
-		ImportWindowBytes:   min(8<<20, o.MemoryLimit/64),
-		ImportHold:          2 * time.Second,
-		ImportIdle:          2 * time.Minute,
-		ImportStall:         30 * time.Second,
-		ImportRetry:         time.Minute,
+		Import: ndjson.Limits{
+			Window:       1024,
+			WindowBytes:  min(8<<20, o.MemoryLimit/64),
+			MaxLineBytes: maxImportLine,
+			Hold:         2 * time.Second,
+			Idle:         2 * time.Minute,
+			Stall:        30 * time.Second,
+			Retry:        time.Minute,
+		},
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/internal/qdrantname"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
@@ -54,9 +55,6 @@ const (
 	vectorsAsNumbers
 	vectorsAsBase64
 )
-
-// resultsErrors is the value of wire.ParamResults that leaves out what was applied.
-const resultsErrors = "errors"
 
 // parseQuery parses the parameters. It refuses those that the route does not know, and repeated ones: a misspelt
 // parameter must not silently be the default.
@@ -124,7 +122,7 @@ func (q *parsedQuery) set(name, text string) (err error) {
 			"true": vectorsAsNumbers, "array": vectorsAsNumbers, "base64": vectorsAsBase64, "false": noVectors,
 		})
 	case wire.ParamResults:
-		q.errorsOnly, err = parseWord(name, text, map[string]bool{"all": false, resultsErrors: true})
+		q.errorsOnly, err = parseWord(name, text, map[string]bool{"all": false, ndjson.ResultsErrors: true})
 	case wire.ParamWait:
 		q.wait, err = parseWord(name, text, map[string]bool{"embedded": true})
 	case wire.ParamCreateCollection:

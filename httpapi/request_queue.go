@@ -7,6 +7,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // This file decides whose share of the node's queues a request uses. Permits and memory are granted before the body is
@@ -58,14 +59,25 @@ func queueOfCommand(ctx context.Context, c *command.Command) fair.Owner {
 // queueOfImport returns the owner in whose queue all lines of an import wait. The imports of an application are told
 // apart by the owner of their first line. They never share a queue with its other writes or with the node's own
 // commands, which would wait behind a whole window of lines.
-func (x *exchange) queueOfImport(first *importLine) fair.Owner {
+func (x *exchange) queueOfImport(first *wire.Owner) fair.Owner {
 	queue := x.queuedFor()
 	if !x.namedOwner().IsZero() {
 		return queue
 	}
 	queue += " import "
-	if owner := first.in.Owner; first.wrong == nil && owner != nil {
-		queue += fair.DocumentOwner(owner.Type, owner.ID)
+	if first != nil {
+		queue += fair.DocumentOwner(first.Type, first.ID)
 	}
 	return queue
+}
+
+// queueOfThrottledImport returns whose share an import uses while it waits for a rate limit. A caller has a share for
+// each collection, so that the imports into one rate-limited collection can't use up the reserved permits. A token for
+// one owner has a single share, because it could otherwise take all reserved permits by creating collections.
+func (x *exchange) queueOfThrottledImport() fair.Owner {
+	owner := fair.OwnerOf(x.ctx())
+	if x.scope.IsZero() {
+		owner += fair.Owner(" " + x.collection)
+	}
+	return owner
 }

@@ -51,14 +51,10 @@ func (x *exchange) respond(rep *reply) {
 	x.send(rep.status, contentType, content)
 }
 
-// errClientGone marks a failed write of a streamed response. The client has hung up or stopped reading, which is no
-// fault of the node.
-var errClientGone = errors.New("httpapi: the client doesn't take the response")
-
 // fail translates an error and writes it. Internal errors are logged here and
 // nowhere below.
 func (x *exchange) fail(err error) {
-	if apierr.Translate(err).Code == wire.CodeInternal && !errors.Is(err, errClientGone) {
+	if apierr.Translate(err).Code == wire.CodeInternal && !errors.Is(err, transport.ErrClientGone) {
 		x.s.log.Error("a request failed", "request_id", x.requestID, "route", x.route.Path,
 			"method", x.g.Request.Method, "err", err)
 	}

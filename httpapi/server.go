@@ -11,6 +11,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/internal/activity"
 	"github.com/snipdb/snipdb/httpapi/internal/console"
+	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 )
 
@@ -32,7 +33,6 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("httpapi: allowed origins: %w", err)
 	}
-	bulk := int64(o.BulkConcurrency)
 	s := &Server{service: service{
 		backend:   b,
 		admin:     a,
@@ -44,8 +44,6 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		sites:     sites,
 		gates:     newGates(o, m),
 		memory:    transport.NewMemory(o.BodyMemory, o.QueueWait, m.Metrics),
-		imported:  fair.NewSemaphore(fair.Limits{Capacity: int64(o.ImportWindow)}),
-		throttled: fair.NewSemaphore(fair.Limits{Capacity: bulk, Reserve: bulk / 2}),
 		consumers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.MaxConsumers), Reserve: int64(o.MaxConsumers / 4)}),
 		tries:     transport.NewRateLimits(o.Now),
 	}}
@@ -54,6 +52,19 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	s.recorder = activity.New(activity.Options{Audit: s.auditLog, Log: s.log, Slow: o.SlowRequest, Now: o.Now})
 	s.connectOperations()
 	s.running, s.stop = context.WithCancel(context.Background())
+	s.importer = ndjson.New(ndjson.Options{
+		Limits:       o.Import,
+		MaxThrottled: int64(o.BulkConcurrency),
+		MaxTimeout:   o.MaxTimeout,
+		MemoryLimit:  o.MemoryLimit,
+		Lists:        writeLists,
+		Accounts:     s.accounts,
+		Running:      s.running,
+		Log:          s.log,
+		Lines:        m.importLines,
+		Retries:      m.importRetry,
+		Panics:       m.panics,
+	})
 	s.router = s.newRouter()
 	s.transport = transport.NewServer(s.router, transport.Options{
 		TLS:                 o.TLS,

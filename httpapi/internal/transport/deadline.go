@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"net/http"
 	"time"
 )
@@ -29,3 +30,7 @@ func WriteWithin(w http.ResponseWriter, r *http.Request, d time.Duration) (done 
 		}
 	}
 }
+
+// ErrClientGone marks a failed write of a streamed response. The client has hung up or stopped reading, which is no
+// fault of the node.
+var ErrClientGone = errors.New("httpapi: the client doesn't take the response")

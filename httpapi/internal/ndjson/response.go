@@ -1,4 +1,4 @@
-package httpapi
+package ndjson
 
 import (
 	"bufio"
@@ -17,25 +17,27 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// minImportReadAhead equals client.DefaultImportBytes, the size of the Go client's import requests. That client gives
+// minReadAhead equals client.DefaultImportBytes, the size of the Go client's import requests. That client gives
 // up if it sees no results, and results may be held back until the whole body has been read. So even a small node must
 // read this far ahead.
-const minImportReadAhead = 4 << 20
+const minReadAhead = 4 << 20
 
 // errStalled ends an import whose client sends lines without reading their results.
-var errStalled = errors.New("httpapi: the answers of an import are not read")
+var errStalled = errors.New("ndjson: the answers of an import are not read")
 
-// importResponseWriter writes the lines of an import's response. A client that sends everything before it reads, as
+// responseWriter writes the lines of an import's response. A client that sends everything before it reads, as
 // Python's requests does, deadlocks once the connection's buffers are full. So when a write has blocked for
-// settings.ImportStall, stalled is called, which ends the import. The write goes on waiting, while the rest of the
+// Options.Stall, stalled is called, which ends the import. The write goes on waiting, while the rest of the
 // body is discarded. The client then gets to read the results, whose last line says why the import ended.
-type importResponseWriter struct {
-	c       *call
+type responseWriter struct {
+	to      http.ResponseWriter
+	request *http.Request
+	limits  *Limits
 	stalled func()
 	// due is closed when the response should begin, and nil once it has. Until then the results collect in held.
 	due  <-chan struct{}
 	held []byte
-	// overflowed is called if the response begins early, because held has reached settings.ImportWindowBytes.
+	// overflowed is called if the response begins early, because held has reached Options.WindowBytes.
 	overflowed func()
 	// err is the first error of the connection.
 	err error
@@ -44,27 +46,28 @@ type importResponseWriter struct {
 // holdResponse prepares the response without sending any of it, and returns the request's body. The response begins
 // when that body has been read, or earlier as transport.Hold describes.
 func (im *importRun) holdResponse() *transport.HeldBody {
-	x := im.x
-	o := &x.s.opts
-	x.g.Header("X-Accel-Buffering", "no") // nginx then passes each result on at once
-	x.startStream(wire.TypeNDJSON)
+	o := &im.opts
+	im.Writer.Header().Set("X-Accel-Buffering", "no") // nginx then passes each result on at once
+	im.StartResponse()
 	due, release := context.WithCancel(im.reading)
-	im.response = &importResponseWriter{
-		c:       &x.call,
+	im.response = &responseWriter{
+		to:      im.Writer,
+		request: im.HTTP,
+		limits:  &o.Limits,
 		stalled: func() { im.end(errStalled) },
 		due:     due.Done(),
 		// A proxy may stop sending once the response begins. Detect that stall early, so that the last line of the
 		// response can report it before the proxy times out.
-		overflowed: func() { im.body.ShortenIdle(o.ImportStall) },
+		overflowed: func() { im.body.ShortenIdle(o.Stall) },
 	}
-	readAhead := max(o.ImportWindowBytes, minImportReadAhead)
-	if x.sent.ContentLength > readAhead { // reading ahead would use memory without reaching the body's end
+	readAhead := max(o.WindowBytes, minReadAhead)
+	if im.Sent.ContentLength > readAhead { // reading ahead would use memory without reaching the body's end
 		readAhead = 0
 	}
-	return transport.NewHeldBody(im.body, transport.HoldFor(x.sent, x.query.errorsOnly), o.ImportHold, readAhead, release)
+	return transport.NewHeldBody(im.body, transport.HoldFor(im.Sent, im.ErrorsOnly), o.Hold, readAhead, release)
 }
 
-func (w *importResponseWriter) Write(p []byte) (int, error) {
+func (w *responseWriter) Write(p []byte) (int, error) {
 	if w.due == nil {
 		w.send(p)
 		return len(p), w.err
@@ -74,7 +77,7 @@ func (w *importResponseWriter) Write(p []byte) (int, error) {
 	case <-w.due:
 		w.begin()
 	default:
-		if int64(len(w.held)) >= w.c.s.opts.ImportWindowBytes {
+		if int64(len(w.held)) >= w.limits.WindowBytes {
 			w.overflowed()
 			w.begin()
 		}
@@ -83,49 +86,49 @@ func (w *importResponseWriter) Write(p []byte) (int, error) {
 }
 
 // begin sends the header and the results that were held back, if it hasn't yet.
-func (w *importResponseWriter) begin() {
+func (w *responseWriter) begin() {
 	if w.due == nil {
 		return
 	}
 	w.due = nil
 	w.send(nil)
-	for piece := range slices.Chunk(w.held, importBuffer) {
+	for piece := range slices.Chunk(w.held, BufferBytes) {
 		w.send(piece)
 	}
 	w.held = nil
 }
 
 // send writes to the connection, unless that has failed before.
-func (w *importResponseWriter) send(p []byte) {
+func (w *responseWriter) send(p []byte) {
 	if w.err != nil {
 		return
 	}
-	o := &w.c.s.opts
-	defer w.c.writeWithin(o.ImportStall + o.ImportIdle)()
-	timer := time.AfterFunc(o.ImportStall, w.stalled)
+	o := w.limits
+	defer transport.WriteWithin(w.to, w.request, o.Stall+o.Idle)()
+	timer := time.AfterFunc(o.Stall, w.stalled)
 	defer timer.Stop()
-	_, err := w.c.g.Writer.Write(p)
+	_, err := w.to.Write(p)
 	if err == nil {
-		err = http.NewResponseController(w.c.g.Writer).Flush()
+		err = http.NewResponseController(w.to).Flush()
 	}
 	if err != nil {
-		w.err = fmt.Errorf("%w: %w", errClientGone, err)
+		w.err = fmt.Errorf("%w: %w", transport.ErrClientGone, err)
 	}
 }
 
 // write sends the results in the order of the lines. A last line says why the import ended, and where to resume.
 func (im *importRun) write(ctx context.Context) error {
-	out := bufio.NewWriterSize(im.response, importBuffer)
+	out := bufio.NewWriterSize(im.response, BufferBytes)
 	flush := out.Flush
-	if im.x.query.errorsOnly {
+	if im.ErrorsOnly {
 		// Nothing is sent before the body has ended, so that no client, however
 		// it sends, can be held up by responses.
 		flush = func() error { return nil }
 	}
-	sum := importSum{stopOnError: im.x.flag(wire.ParamStopOnError)}
+	sum := summary{stopOnError: im.StopOnError}
 	last := &sum.last
 	full := false
-	vectors := importWait{x: im.x, began: time.Now()}
+	vectors := vectorWait{Request: &im.Request, began: time.Now()}
 	for {
 		if len(im.queue) == 0 {
 			_ = flush() // the client may wait for these results; bufio repeats an error at the next write
@@ -135,7 +138,7 @@ func (im *importRun) write(ctx context.Context) error {
 			break
 		}
 		if err := im.await(ctx, line, flush); err != nil {
-			return fmt.Errorf("httpapi: import: write results: %w", err)
+			return fmt.Errorf("ndjson: write results: %w", err)
 		}
 		sum.add(&line.result)
 		vectors.add(ctx, line)
@@ -145,27 +148,27 @@ func (im *importRun) write(ctx context.Context) error {
 			last.Detail = fmt.Sprintf("the import ended at line %d: %s", line.number, line.result.Detail)
 		}
 		applied := line.result.Code == ""
-		if im.x.query.errorsOnly && (applied || full) {
+		if im.ErrorsOnly && (applied || full) {
 			continue
 		}
 		text, err := jsonbody.Encode(&line.result)
 		if err != nil {
 			return err
 		}
-		if im.x.query.errorsOnly && len(text) > out.Available() {
+		if im.ErrorsOnly && len(text) > out.Available() {
 			// The write would flush the buffer before the body has ended. Further errors are only counted.
 			full = true
 			continue
 		}
 		if _, err := out.Write(text); err != nil {
-			return fmt.Errorf("httpapi: import: write results: %w", err)
+			return fmt.Errorf("ndjson: write results: %w", err)
 		}
 	}
 	im.response.begin()
 	last.Done = true
 	im.explainEnd(last)
-	last.Warning = im.x.write.CompareVectors(ctx, &im.sample)
-	if im.x.query.wait && last.Code == "" {
+	last.Warning = im.Write.CompareVectors(ctx, &im.sample)
+	if im.Wait && last.Code == "" {
 		_ = flush() // the client needn't send these lines again if it gives up the wait
 		vectors.finish(ctx, last)
 	}
@@ -175,13 +178,13 @@ func (im *importRun) write(ctx context.Context) error {
 	}
 	_, _ = out.Write(text) // Flush returns its error
 	if err := out.Flush(); err != nil {
-		return fmt.Errorf("httpapi: import: write results: %w", err)
+		return fmt.Errorf("ndjson: write results: %w", err)
 	}
 	return nil
 }
 
 // next waits for the next line. It returns nil after the last one.
-func (im *importRun) next() *importLine {
+func (im *importRun) next() *inputLine {
 	select {
 	case line := <-im.queue:
 		<-im.slots
@@ -204,7 +207,7 @@ func (im *importRun) next() *importLine {
 
 // await waits until the line has its result. Before it waits, it sends what is
 // in the buffer: the client may wait for these responses before it goes on.
-func (im *importRun) await(ctx context.Context, line *importLine, flush func() error) error {
+func (im *importRun) await(ctx context.Context, line *inputLine, flush func() error) error {
 	select {
 	case <-line.done:
 		return nil
@@ -231,7 +234,7 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 	if last.Code != "" || errors.Is(readErr, io.EOF) {
 		return
 	}
-	o := &im.x.s.opts
+	o := &im.opts
 	e := &apierr.Error{Code: wire.CodeTimeout}
 	switch {
 	case errors.As(readErr, &e): // it can't be decompressed, or a line takes too much memory or time
@@ -240,23 +243,23 @@ func (im *importRun) explainEnd(last *wire.ImportResult) {
 	case errors.Is(readErr, errStalled):
 		e.Detail = fmt.Sprintf("the answers were not read for %v, so no more lines were taken; "+
 			"read them while you send, or ask for %s=%s, which answers at the end",
-			o.ImportStall, wire.ParamResults, resultsErrors)
+			o.Stall, wire.ParamResults, ResultsErrors)
 	case errors.Is(readErr, wire.ErrLineTooLong):
 		e.Code = wire.CodeBodyTooLarge
 		e.Detail = fmt.Sprintf("the line after %d is longer than %d bytes; nothing after it was read",
-			last.LastLine, maxImportLine)
+			last.LastLine, im.opts.MaxLineBytes)
 	default:
 		e.Detail = fmt.Sprintf("the body broke off, or nothing came for %v. A proxy may stop sending once the response "+
 			"has begun: then send fewer lines at a time, or ask for %s=%s, which answers at the end",
-			im.body.Idle(), wire.ParamResults, resultsErrors)
+			im.body.Idle(), wire.ParamResults, ResultsErrors)
 	}
 	last.Status = e.Code.Info().Status
 	last.Code = string(e.Code)
 	last.Detail = e.Detail
 }
 
-// importSum counts the results of an import for its last line.
-type importSum struct {
+// summary counts the results of an import for its last line.
+type summary struct {
 	stopOnError bool
 	last        wire.ImportResult
 	// frozen is set once LastLine must not advance any more.
@@ -267,7 +270,7 @@ type importSum struct {
 //
 // LastLine stops before the first line that must be sent again, or at a line whose own fault ends the import. Later
 // lines may have been applied as well, but a client that resumes after LastLine loses nothing.
-func (s *importSum) add(r *wire.ImportResult) {
+func (s *summary) add(r *wire.ImportResult) {
 	refused := r.Code != ""
 	if refused {
 		s.last.Failed++
