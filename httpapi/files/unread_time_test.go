@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // timeNotes returns the notes about created_at that a file causes.
@@ -45,6 +46,7 @@ func TestAnUnreadTimeGetsOneNoteForItsField(t *testing.T) {
 			"an edited export", "f.jsonl", `{"id":"a","snippets":[{"content":"x"}],"created_at":45356,"tag":1}`,
 			`the time of the import, because the key "created_at"`,
 		},
+		{"front matter", "f.md", "---\ncreated_at: last May 5th\n---\nx\n", imported("created_at")},
 		{"a mail", "f.eml", "From: a@b.c\nDate: Dienstag, 5. März 2024\n\nx\n", imported("date")},
 		{
 			"a chat's time", "f.json", `{"title":"C","created":"05/03/2024","messages":[{"from":"Ana","text":"x"}]}`,
@@ -70,6 +72,19 @@ func TestAnUnreadTimeGetsOneNoteForItsField(t *testing.T) {
 	}
 }
 
+func TestAFileHasItsOwnDate(t *testing.T) {
+	for name, content := range map[string]string{
+		"yaml.md":   "---\ncreated_at: 2020-01-02T00:00:00Z\ndate: 2021-01-01\n---\nText",
+		"toml.md":   "+++\ndate = 2020-01-02\n+++\nText",
+		"page.html": `<meta name="date" content="2020-01-02"><p>Text`,
+	} {
+		at := firstItem(t, name, content, Options{}).Doc.CreatedAt
+		if at == nil || at.Format(time.RFC3339) != "2020-01-02T00:00:00Z" {
+			t.Errorf("%s was created at %v", name, at)
+		}
+	}
+}
+
 func TestWhatIsNoTimeGetsNoNote(t *testing.T) {
 	for _, members := range []string{
 		`"time":"45 min"`, `"time":"1 h 30 min"`, `"time":45356`, `"time":"2000 ms"`, `"time":0.2024`,
@@ -86,7 +101,6 @@ func TestWhatIsNoTimeGetsNoNote(t *testing.T) {
 		}
 	}
 	for name, content := range map[string]string{
-		"f.md":   "---\ndate: 05/03/2024\n---\nA file's time is always that of the import.\n",
 		"f.json": `{"title":"C","date":45356,"messages":[{"date":"2024-03-05","text":"x"},{"date":45356,"text":""}]}`,
 	} {
 		if notes := timeNotes(t, name, content, Options{}); len(notes) > 0 {
