@@ -548,6 +548,7 @@ export function documentPage(collection, id, params, tools) {
           "Created",
           h("time", { datetime: now.created_at, title: moment(now.created_at) }, ago(now.created_at)),
         ),
+        isObject(now.metadata._import) && fact("File", String(now.metadata._import.file)),
         metadataFacts(now),
       ),
     );
@@ -559,8 +560,7 @@ export function documentPage(collection, id, params, tools) {
     const all = Object.entries(userFields(now.metadata));
     const listed = all.slice(0, mostFields).map(([name, value]) => {
       if (isText(value)) return { name, text: "the text below", tag: "span.quiet" };
-      // The importer's own fields, such as _import, aren't worth several lines.
-      if (isObject(value) && !name.startsWith("_")) return { name, text: print(value), tag: "pre.code" };
+      if (isObject(value)) return { name, text: print(value), tag: "pre.code" };
       return { name, text: typeof value === "string" ? value : JSON.stringify(value), tag: "span" };
     });
     const isCut =

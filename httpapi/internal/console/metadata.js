@@ -22,12 +22,14 @@ export function parseExactly(text) {
 /** @param {unknown} value */
 export const print = (value) => JSON.stringify(value ?? {}, null, 2);
 
+const hiddenFields = [...reservedFields, "_import", "_upload", "_upload_by"];
+
 /**
- * The fields that a user sees and edits. A patch of these leaves the links between a fact's versions alone.
+ * The fields that a user sees and edits. A patch of these leaves a fact's links and a file's origin alone.
  * @param {Metadata | undefined} metadata
  */
 export const userFields = (metadata) =>
-  Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !reservedFields.includes(name)));
+  Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !hiddenFields.includes(name)));
 
 /** @typedef {{ title: string, metadata: string }} Details a document's title, and its metadata as the text to edit */
 
