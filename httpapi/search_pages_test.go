@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
@@ -57,8 +58,9 @@ func TestHitsAndFactsHaveTheirPageOrSlide(t *testing.T) {
 
 func TestHitsNeighborsAndFactsHaveTheirLine(t *testing.T) {
 	n := startNode(t, nil)
+	lines, checks := snippet.EncodeLines([]int{3, 14, 30}, []string{"hook", "crane", "rope"})
 	n.want(t, 201, nil, "PUT", notes+"/docs/a",
-		`{"content":["hook","crane","rope"],"metadata":{"_import":{"lines":"3,14,30"}}}`)
+		`{"content":["hook","crane","rope"],"metadata":{"_import":{"lines":"`+lines+`","line_checks":"`+checks+`"}}}`)
 	check := func(route, body string, want ...int) {
 		t.Helper()
 		var found struct{ Hits, Facts []wire.Hit }
@@ -79,9 +81,26 @@ func TestHitsNeighborsAndFactsHaveTheirLine(t *testing.T) {
 	check("/recall", around, 3, 14, 30)
 	check("/recall", `{"neighbors":1}`, 3, 14)
 
+	n.want(t, 200, nil, "PATCH", notes+"/docs/a/snippets/0", `{"content":"hood"}`)
+	check("/search", around, 0, 14, 30)
+	check("/recall", `{"neighbors":1}`, 0, 14)
+
 	n.want(t, 204, nil, "DELETE", notes+"/docs/a/snippets/0", "")
+	n.want(t, 200, nil, "POST", notes+"/docs/a/snippets", `{"content":"winch"}`)
 	check("/search", around, 0, 0) // and not the lines of the snippets before them
 	check("/recall", around, 0, 0)
+}
+
+func TestAHitNamesItsFileAndNotItsSource(t *testing.T) {
+	n := startNode(t, nil)
+	n.want(t, 200, nil, "POST", notes+"/files?name=people.csv&source=/dismissals&owner_type=user&owner_id=ana",
+		"id,text\n1,Your holiday is over\n")
+	for _, route := range []string{"/search", "/recall"} {
+		body := string(n.want(t, 200, nil, "POST", notes+route, `{"text":"holiday"}`).body)
+		if !strings.Contains(body, `"file":"people.csv"`) || !strings.Contains(body, `"metadata":{}`) {
+			t.Errorf("%s: %s", route, body)
+		}
+	}
 }
 
 func TestAFactLacksTheBookkeepingOfAnImport(t *testing.T) {
@@ -123,7 +142,7 @@ func TestTheMetadataOfAnUploadKeepsItsPagesAndSlides(t *testing.T) {
 		var found wire.SearchResult
 		n.want(t, 200, &found, "POST", collection+"/search", `{"text":"crane","neighbors":1}`)
 		hit := found.Hits[0]
-		if hit.Page != c.page || hit.Slide != c.slide || string(hit.Metadata) != withMark(c.stored) {
+		if hit.Page != c.page || hit.Slide != c.slide || string(hit.Metadata) != c.stored {
 			t.Errorf("%s with %s: got page %d, slide %d and %s", c.own, c.given, hit.Page, hit.Slide, hit.Metadata)
 		}
 		if before := hit.Before[0]; before.Page != min(c.page, 1) || before.Slide != min(c.slide, 1) {

@@ -137,6 +137,8 @@ type Fact struct {
 	Text         string `json:"text"`
 	Index        int    `json:"index"`
 	SnippetCount int    `json:"snippet_count"`
+	// File is as in a hit.
+	File string `json:"file,omitempty"`
 	// Page, Slide and Line give the snippet's place in an imported file, counted from 1.
 	Page  int `json:"page,omitempty"`
 	Slide int `json:"slide,omitempty"`

@@ -163,11 +163,13 @@ const WeakRelevance = 0.5
 type Hit struct {
 	ID    string `json:"id"`
 	Index int    `json:"index"`
+	// File is the file that the document was imported from, as its path below the imported folder.
+	File string `json:"file,omitempty"`
 	// Page is the snippet's page in an imported PDF file. The file's first page is 1, whatever number is printed on it.
 	Page int `json:"page,omitempty"`
 	// Slide is the snippet's slide in an imported presentation, from 1.
 	Slide int `json:"slide,omitempty"`
-	// Line is the line of an imported file at which the snippet begins, from 1.
+	// Line is the line of an imported file at which the snippet begins, from 1. An edited snippet has none.
 	Line int `json:"line,omitempty"`
 	// Score orders the hits of one search, and can't be compared with the scores of another.
 	Score float64 `json:"score"`

@@ -49,7 +49,7 @@
  *   id: string, index: number, score: number, relevance?: number, similarity?: number, text_score?: number,
  *   title_matched?: boolean, content: string, highlights?: string[], title: string, owner?: Owner,
  *   metadata: Record<string, unknown>, created_at?: string, updated_at?: string, expires_at?: string, page?: number,
- *   line?: number, rerank_score?: number, explain?: { text?: Side, vector?: Side, boosts?: Boost[] },
+ *   file?: string, line?: number, rerank_score?: number, explain?: { text?: Side, vector?: Side, boosts?: Boost[] },
  * }} Hit
  */
 /** @typedef {{ rank?: number, score?: number, points: number, words?: string[] }} Side */

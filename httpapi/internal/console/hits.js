@@ -158,9 +158,10 @@ function passage(hit, text, split) {
 function place(hit, split) {
   const { page = hit.page, headings } = read(hit);
   const name = hit.title || hit.id;
-  const file = hit.metadata?.format ? hit.metadata.path : undefined;
-  const source = typeof file === "string" ? file !== name && file : hit.id !== name && `id ${hit.id}`;
-  const where = [source, hit.line && `line ${hit.line}`, page && `page ${page}`].filter(Boolean);
+  const { id, file } = hit;
+  const showsID = id !== name && !(file && id.includes(file));
+  const source = [file !== name && file, showsID && `id ${id}`];
+  const where = [...source, hit.line && `line ${hit.line}`, page && `page ${page}`].filter(Boolean);
   const path = beginning(headings.slice(headings[0] === hit.title ? 1 : 0).join(" › "));
   return (
     (where.length > 0 || path !== "") &&
@@ -300,11 +301,11 @@ function tags(hit, narrow) {
 
 /**
  * When a hit's document was created, which is when a chat took place, and its last change if that reads differently.
- * An imported file with a title has neither, because the time of an upload says little about its text.
+ * An imported file with a title has only a date of its own, because the time of an upload says little about its text.
  * @param {Hit} hit
  */
-function times({ title, metadata, created_at: created, updated_at: updated }) {
-  if (!created || !updated || (title && metadata?._import)) return false;
+function times({ title, file, created_at: created, updated_at: updated }) {
+  if (!created || !updated || (title && file && ago(created) === ago(updated))) return false;
   const text = ago(created) === ago(updated) ? ago(created) : `Created ${ago(created)} · changed ${ago(updated)}`;
   return h("small", { title: `Created ${moment(created)}` }, text);
 }

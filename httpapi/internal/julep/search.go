@@ -125,7 +125,7 @@ func renderHit(h *snippet.Hit, mode snippet.Mode) hit {
 	out := hit{
 		ID:       h.Document.Key().ID(),
 		Title:    h.Document.Title,
-		Metadata: jsonbody.Metadata(h.Document.Metadata),
+		Metadata: jsonbody.Metadata(snippet.WithoutOrigin(h.Document.Metadata)),
 		Distance: 1 - h.Score,
 	}
 	if mode == snippet.ByText {

@@ -96,7 +96,7 @@ func (r *reader) newPoint(d *snippet.Document, s *snippet.Snippet) *point {
 		b := jsonbody.AppendText([]byte(`{"text":`), s.Content)
 		b = jsonbody.AppendText(append(b, `,"title":`...), d.Title)
 		b = jsonbody.AppendText(append(b, `,"document_id":`...), p.id.document)
-		p.payload = append(append(append(b, `,"metadata":`...), p.payload...), '}')
+		p.payload = append(append(append(b, `,"metadata":`...), snippet.WithoutOrigin(p.payload)...), '}')
 	}
 	return p
 }

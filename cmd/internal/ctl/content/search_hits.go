@@ -164,7 +164,7 @@ func (p hitPage) location(hit *wire.Hit, source hitSource) []string {
 	case hit.Index > 0:
 		facts = append(facts, fmt.Sprintf("index %d ", hit.Index), "· ")
 	}
-	if file := cmp.Or(source.Path, source.Import.File); !strings.Contains(hit.ID, file) {
+	if file := cmp.Or(hit.File, source.Path); !strings.Contains(hit.ID, file) {
 		facts = append(facts, "in ", display.Clean(file)+" ", "· ")
 	}
 	if p.owners && hit.Owner != nil {
@@ -286,9 +286,6 @@ type hitSource struct {
 	// FileFormat is snippet.FileFormatField. sourceOf copies it to Format.
 	FileFormat string `json:"_snipdb_format"`
 	Path       string `json:"path"`
-	Import     struct {
-		File string `json:"file"`
-	} `json:"_import"`
 }
 
 func sourceOf(hit *wire.Hit) (source hitSource) {

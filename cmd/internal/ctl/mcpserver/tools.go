@@ -86,7 +86,7 @@ func (m *memories) server(o Options) *mcp.Server {
 			`with history, it is returned itself. ` +
 			`A temporary memory has in "will_return" the memories that are current again when it expires. ` +
 			`Up to three results may be passages of the same long memory or file. ` +
-			`Cite their metadata's "path" or their id, and their "line", "page" or "slide". ` +
+			`Cite their "file", "path" or id, and their "line", "page" or "slide". ` +
 			`A chat took place at its "created", or else at "saved", the time of its last change. ` +
 			`Each result has a relevance from 0 to 1. One with "weak": true may be the answer in other words, ` +
 			`or have nothing to do with the query: judge it by its text. ` +

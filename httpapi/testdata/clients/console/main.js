@@ -182,6 +182,8 @@ assert.equal((await api("GET", "notes/docs/late")).snippet_count, 3);
 await page.reload(); // without that message
 await go(page, "#/notes/raft.md", "Raft, explained");
 await page.getByRole("button", { name: "Edit title and metadata" }).click();
+const { _import } = (await api("GET", "notes/docs/raft.md")).metadata;
+assert.doesNotMatch(await page.getByLabel("Metadata, as JSON").inputValue(), /_import|_upload/);
 await page.getByLabel("Metadata, as JSON").fill('{"lang": "de"}');
 await page.getByRole("link", { name: "notes" }).click();
 await see(page, "Leave without saving?");
@@ -192,7 +194,7 @@ await page.getByRole("dialog").getByRole("button", { name: "Delete" }).click();
 await see(page, "Somebody changed the document just now"); // and now the page knows what "seen" is
 await page.getByRole("button", { name: "Save" }).click();
 await page.getByRole("button", { name: "Edit title and metadata" }).waitFor();
-assert.deepEqual((await api("GET", "notes/docs/raft.md")).metadata, { lang: "de", seen: 1 });
+assert.deepEqual((await api("GET", "notes/docs/raft.md")).metadata, { _import, lang: "de", seen: 1 });
 await page.getByRole("button", { name: "Delete", exact: true }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
 await page.locator("button.danger:focus").waitFor();
@@ -474,7 +476,7 @@ for (const [width, address, wraps] of [
 await phone.unrouteAll({ behavior: "wait" });
 const longID = "a-long-name-of-a-folder/".repeat(8) + "notes";
 await api("PUT", `paths/docs/${encodeURIComponent(longID)}`, { content: "gantry" });
-await api("PUT", "paths/docs/file", { title: "File", content: "boom", metadata: { format: "text", path: longID } });
+await api("PUT", "paths/docs/file", { title: "File", content: "boom", metadata: { _import: { file: longID } } });
 for (const [hash, selector] of [
   ["#/paths", ".documents small"],
   ["#/paths?q=gantry", ".hits h3"],

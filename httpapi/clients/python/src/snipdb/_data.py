@@ -160,6 +160,8 @@ class Hit(Result):
     """The reranker's score, from 0 to 1, if the hit was reranked."""
     explain: Explanation | None = None
     """With explain=True: how the hit came by its score."""
+    file: str | None = None
+    """The file that the document was imported from."""
 
 
 class Correction(NamedTuple):
@@ -517,6 +519,7 @@ def hit(raw: Mapping[str, Any]) -> Hit:
         relevance=raw.get("relevance", 0.0),
         page=raw.get("page"),
         slide=raw.get("slide"),
+        file=raw.get("file"),
         line=raw.get("line"),
         rerank_score=raw.get("rerank_score"),
         explain=_explanation(raw["explain"]) if "explain" in raw else None,
