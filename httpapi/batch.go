@@ -6,6 +6,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -61,7 +62,7 @@ func renderBatch(r *command.Result, operations []write.OperationBody) *wire.Batc
 		result := wire.OperationResult{
 			Op:       operations[i].Op,
 			ID:       operations[i].ID,
-			Status:   apierr.AppliedStatus[item.GetOutcome()],
+			Status:   transport.AppliedStatus[item.GetOutcome()],
 			Revision: r.GetIndex(),
 			Updated:  int(item.GetUpdated()),
 		}

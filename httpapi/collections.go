@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -133,7 +134,7 @@ func deleteCollection(c *call) (*reply, error) {
 // collectionReply answers with the collection as a write left it.
 func collectionReply(r *command.Result) *reply {
 	coll := r.GetCollection()
-	return &reply{status: apierr.AppliedStatus[r.GetOutcome()], body: renderResultCollection(coll), etag: coll.GetRevision()}
+	return &reply{status: transport.AppliedStatus[r.GetOutcome()], body: renderResultCollection(coll), etag: coll.GetRevision()}
 }
 
 func getCollection(c *call, v View) (*reply, error) {

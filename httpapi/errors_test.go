@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -104,7 +105,7 @@ func TestEveryOutcomeHasAStatus(t *testing.T) {
 		if o == command.Outcome_OUTCOME_UNSPECIFIED {
 			continue
 		}
-		_, ok := apierr.AppliedStatus[o]
+		_, ok := transport.AppliedStatus[o]
 		_, refuses := errors.AsType[*apierr.Error](apierr.Refusal(&command.Result{Outcome: o}, false))
 		if ok == refuses || ok != o.Applied() {
 			t.Errorf("%s: applied %v, refused %v", name, ok, refuses)

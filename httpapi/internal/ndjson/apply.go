@@ -95,7 +95,7 @@ func (im *importRun) apply(ctx, waits context.Context, line *inputLine) error {
 	if err := apierr.Refusal(result, false); err != nil {
 		return err
 	}
-	line.result.Status = apierr.AppliedStatus[result.GetOutcome()]
+	line.result.Status = transport.AppliedStatus[result.GetOutcome()]
 	line.result.Revision = result.GetDocument().GetRevision()
 	line.result.VectorReport = p.Vectors
 	im.sample.Add(p)
