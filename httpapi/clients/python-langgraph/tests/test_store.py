@@ -132,6 +132,7 @@ NOT_PRIVATE = {"content": {"level": {"$ne": "private"}}}
     [
         pytest.param("word " * 12_000, False, id="60 KB"),
         pytest.param("word " * 280_000, True, id="1.4 MB"),
+        pytest.param("word\n" * 140_000, True, id="many lines"),
         pytest.param(["word"] * 150_000, True, id="a long list"),
         pytest.param({f"{n}": "word" for n in range(70_000)}, True, id="many fields"),
         pytest.param(json.loads('{"a":' * 30 + json.dumps("word " * 12_000) + "}" * 30), True, id="deep"),

@@ -4,6 +4,7 @@ The metadata "cut" has the shape of the value, with MARK in place of each field 
 """
 
 import json
+import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -57,7 +58,9 @@ def is_cut(fields: set[str]) -> Object:
 
 
 def _size(value: object) -> int:
-    return len(json.dumps(value, ensure_ascii=False).encode())
+    """Return at least the bytes that the nodes count. They write a newline as \\u000a, not as \\n."""
+    text = json.dumps(value, ensure_ascii=False)
+    return len(text.encode()) + sum(4 for escaped in re.findall(r"\\(.)", text) if escaped in "bfnrt")
 
 
 def _is_within(value: object, levels: int) -> bool:
