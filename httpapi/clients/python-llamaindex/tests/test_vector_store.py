@@ -191,6 +191,14 @@ def test_a_deletion_ignores_no_condition(store: SnipdbVectorStore) -> None:
     assert [node.node_id for node in store.get_nodes()] == ["apple", "lemon"]
 
 
+@pytest.mark.parametrize("value", ["", ["red", ""]])
+def test_any_empty_text_deletes_nothing(store: SnipdbVectorStore, value: str | list[str]) -> None:
+    filters = MetadataFilters(filters=[MetadataFilter(key="color", value=value, operator=FilterOperator.ANY)])
+    with pytest.raises(ValueError, match="empty value"):
+        store.delete_nodes(filters=filters)
+    assert len(store.get_nodes()) == len(FRUITS)
+
+
 def test_an_empty_inner_group_is_refused_in_searches(store: SnipdbVectorStore) -> None:
     filters = MetadataFilters(filters=[MetadataFilters(filters=[], condition=FilterCondition.OR)])
     with pytest.raises(ValueError, match="inner group"):

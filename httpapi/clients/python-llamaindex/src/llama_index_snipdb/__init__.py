@@ -48,7 +48,7 @@ OPERATORS = {
     FilterOperator.CONTAINS: "$contains",
     FilterOperator.TEXT_MATCH: "$contains",
 }
-EQUALITIES = (FilterOperator.EQ, FilterOperator.IN, FilterOperator.ANY)
+EQUALITIES = (FilterOperator.EQ, FilterOperator.IN)
 MAX_HITS = 1000  # of a search
 MMR_CANDIDATES = 100  # at least, unless the query says how many
 MMR_PREFETCH_FACTOR = 4  # candidates for each hit, as in LlamaIndex's other stores
@@ -230,7 +230,9 @@ def _refuse_empty(filters: MetadataFilters, *, negated: bool) -> None:
             values = [part.value, *part.value] if isinstance(part.value, list) else [part.value]
             if None in values:
                 raise TypeError(f"the filter on {part.key!r} has None. Give it a value, or use IS_EMPTY for $exists")
-            if (negated or part.operator not in EQUALITIES) and ("" in values or [] in values):
+            # ANY of no values matches nothing, but ANY of "" matches every text.
+            is_equality = part.operator in EQUALITIES or (part.operator == FilterOperator.ANY and part.value == [])
+            if (negated or not is_equality) and ("" in values or [] in values):
                 raise ValueError(f"the filter on {part.key!r} has an empty value, which could select too much")
 
 
