@@ -9,7 +9,8 @@ function vectorGuard(scope, { many, timeout, signal }) {
         if (embedder || !(0, documents_js_1.omitsVectors)(doc))
             return undefined;
         const read = () => scope.forOwner(owner).get(id, { timeout, signal, consistency: "linearizable" });
-        const isOriginal = (0, documents_js_1.isSameOwner)((0, documents_js_1.ownerOf)(doc.owner), owner) && (await read().catch(errors_js_1.failBeforeWrite));
+        const stored = (0, documents_js_1.isSameOwner)((0, documents_js_1.ownerOf)(doc.owner), owner) && (await read().catch(errors_js_1.failBeforeWrite));
+        const isOriginal = stored && (0, documents_js_1.omitsVectors)(stored) && stored.content === doc.content;
         if (many || !isOriginal)
             embedder ??= (await scope.settings.embedder({ timeout, signal })) ?? "";
         if (embedder || isOriginal)

@@ -18,9 +18,10 @@ export function vectorGuard(scope, { many, timeout, signal }) {
   /** @type {(doc: DocumentInput<object>, id: string, owner: Owner | undefined) => Promise<SnipdbError | undefined>} */
   return async (doc, id, owner) => {
     if (embedder || !omitsVectors(doc)) return undefined;
-    // A document that is written over its original keeps the stored vectors.
+    // A document that is written over one with the same texts keeps the stored vectors.
     const read = () => scope.forOwner(owner).get(id, { timeout, signal, consistency: "linearizable" });
-    const isOriginal = isSameOwner(ownerOf(doc.owner), owner) && (await read().catch(failBeforeWrite));
+    const stored = isSameOwner(ownerOf(doc.owner), owner) && (await read().catch(failBeforeWrite));
+    const isOriginal = stored && omitsVectors(stored) && stored.content === doc.content;
     // Asking for the embedder takes a write. That pays for an original only if it may save the reads of others.
     if (many || !isOriginal) embedder ??= (await scope.settings.embedder({ timeout, signal })) ?? "";
     if (embedder || isOriginal) return undefined;

@@ -26,8 +26,11 @@ class VectorGuard:
             return None
         owner = as_owner(doc.owner or None)
         level = scope._cluster.consistency_in_writes
-        if scope.owner in (None, owner) and (yield from scope.for_owner(owner).get(id, consistency=level)):
-            return None  # a document that is written over its original keeps the stored vectors
+        keeps_owner = scope.owner in (None, owner)
+        stored = (yield from scope.for_owner(owner).get(id, consistency=level)) if keeps_owner else None
+        # The original may be edited. Any other stored document lends its vectors only to the same texts.
+        if stored and omits_vectors(stored) and (stored.revision == doc.revision or stored.texts == doc.texts):
+            return None
         return Error(
             "the copy would lose its vectors, because the document was read without them and the collection has no "
             'embedder. Read it with vectors=True, or to copy only its texts, put {"id": …, "text": …}',
