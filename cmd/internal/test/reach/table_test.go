@@ -376,8 +376,8 @@ var langGraphCalls = []call{
 // exceptions lists the combinations of call and condition whose expected result differs from the tables above.
 var exceptions = []exception{
 	// The nodes refuse to delete by the empty filter {}, because it may come from a variable that the caller forgot to
-	// set.
-	{"go python asyncio typescript langchain-js", "delete DeleteDocuments DeleteMatching",
+	// set. The clients whose filters aren't JSON texts also refuse to update by it.
+	{"go python asyncio typescript langchain-js", "delete DeleteDocuments DeleteMatching update_many",
 		[]condition{{"where= as=ana", none, mayRefuse}}},
 
 	// In a search, each --owner counts.

@@ -99,7 +99,7 @@ def test_a_write_by_filter_that_fails_halfway_says_so(notes: Any) -> None:
     fill(notes, 1000)
     notes.put("last", "chat", metadata={"full": "x" * (2**20 - 36)})  # the patch makes it too large
     with pytest.raises(snipdb.Error, match="1000 documents were updated") as failed:
-        notes.update_many({}, metadata={"more": "x" * 100})
+        notes.update_many(updated_since=datetime(2000, 1, 1, tzinfo=UTC), metadata={"more": "x" * 100})
     assert failed.value.outcome == "unknown"
 
 
@@ -127,7 +127,9 @@ def test_a_copy_that_would_lose_its_vectors_is_refused(db: Any) -> None:
     ben = guest.for_owner(BEN)
     ben.put_many(guest.list(vectors=True))
     db.collection(f"embedded-{uuid4()}", embedder="local").put_many(guest.list())
-    for target in (guest.for_owner(ANA), ben, db.collection(f"other-{uuid4()}", embedder="")):
+    mirror = db.collection(f"mirror-{uuid4()}", embedder="", owner=GUEST)
+    mirror.put_many([{"id": "all", "text": "older", "vectors": [0, 1]}, ("some", ["text", "more"])])
+    for target in (guest.for_owner(ANA), ben, mirror, db.collection(f"other-{uuid4()}", embedder="")):
         with pytest.raises(snipdb.PutManyError, match="vectors=True") as caught:
             target.put_many(guest.list())
         assert [error.id for error in caught.value.errors] == ["all", "some"]

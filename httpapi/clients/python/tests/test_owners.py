@@ -140,6 +140,8 @@ def test_an_empty_value_reaches_nobody(db: Any, name: str) -> None:
             everybody.count(**{condition: empty})
     with pytest.raises(TypeError, match="where can't be None"):
         everybody.update_many(None, metadata={"n": 2}, owner=A1)
+    with pytest.raises(ValueError, match="where is empty"):
+        everybody.update_many({}, metadata={"n": 2})
     with pytest.raises(TypeError, match=r"'session' is None.*\$exists"):
         everybody.delete(where={"session": None})
     with pytest.raises(ValueError, match="folder is empty"):

@@ -241,9 +241,12 @@ class Collection {
         const { metadata, ...others } = this.#accepted("updateMany", options);
         const { conditions, rest: call } = (0, conditions_js_1.conditionsOf)(others);
         if (!(0, conditions_js_1.selects)(conditions)) {
-            throw new TypeError("snipdb: say which documents to change: by where, an owner or a time; where: {} means all");
+            throw new TypeError("snipdb: say which documents to change: by where, an owner or a time");
         }
         const query = (0, conditions_js_1.writeQueryOf)(conditions, this.#scope);
+        if (query.get("filter") === "{}") {
+            throw new TypeError("snipdb: where is empty; to change all documents, pass updatedSince: new Date(0) instead");
+        }
         return await this.#repeat({ method: "PATCH", body: (0, documents_js_1.toJSON)({ metadata }), ...call }, [query], "updated");
     }
     async #repeat(request, queries, counter) {

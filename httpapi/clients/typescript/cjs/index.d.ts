@@ -784,7 +784,6 @@ export interface DeleteOptions<Meta extends object = Record<string, unknown>> ex
   ids?: readonly ID[];
 }
 
-/** `where: {}` means all documents. */
 export interface UpdateManyOptions<Meta extends object = Record<string, unknown>>
   extends FilterOptions<Meta>, CallOptions {
   /** Is merged into the metadata. null removes a field. */

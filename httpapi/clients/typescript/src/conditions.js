@@ -80,7 +80,7 @@ export function queryOf({ where, owner, owners, ...times }, own) {
 }
 
 /**
- * Returns the query of a deletion or an update by filter. The node judges the filter {}.
+ * Returns the query of a deletion or an update by filter. It keeps the filter {}, to be refused.
  *
  * @param {FilterOptions<object>} conditions
  * @param {Target} target

@@ -54,7 +54,8 @@ withDocuments("an unset condition changes nothing", 1, async (notes) => {
   }
   await assert.rejects(notes.delete({ ids: [0], createdBefore: day(0) }), TypeError);
   await assert.rejects(notes.delete({ updatedSince: 0 }), /which documents/);
-  assert.equal(await notes.updateMany({ where: {}, metadata: { n: 1 } }), 1);
+  await assert.rejects(notes.updateMany({ where: {}, metadata: { n: 1 } }), /where is empty/);
+  assert.equal(await notes.updateMany({ updatedSince: new Date(0), metadata: { n: 1 } }), 1);
 });
 
 withDocuments("update without a function", 1, async (notes) => {
@@ -139,6 +140,11 @@ test("a copy that would lose its vectors is refused", withNodes, async () => {
     await assert.rejects(target.put(doc), refusal);
     await assert.rejects(target.batch([{ ...doc, op: "put", revision: undefined }]), refusal);
     assert.deepEqual(await Array.fromAsync(target.list(), ({ id }) => id), ["b"]);
+  }
+  const mirror = db.collection(`lists-${randomUUID()}`, { owner: ["user", "guest"], embedder: "" });
+  for (const older of [{ content: "older", vector: [0, 1] }, { content: "text" }]) {
+    await mirror.put({ id: "a", ...older });
+    await assert.rejects(mirror.put(doc), refusal);
   }
   assert.deepEqual([...(await guest.get("a", { vectors: true })).snippets[0].vector], [1, 0]);
 });

@@ -139,7 +139,7 @@ def write_query(
 ) -> dict[str, Any] | None:
     """Return the query of a write by filter, or None if there is no condition.
 
-    A read drops the empty filter {}. A write sends it for the node to judge: it may come from an unset variable.
+    A read drops the empty filter {}. A write keeps it, to be refused: it may come from an unset variable.
     """
     one = written_owner(owner, own)
     query = time_conditions(**{name: stated(name, time) for name, time in times.items()})
