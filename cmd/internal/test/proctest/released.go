@@ -45,8 +45,8 @@ func ReleasedProgram(tb testing.TB, name, release string) string {
 
 // GoCommand returns a go command that runs in the folder of a Checkout, or here if that is "".
 //
-// A release may not compile with a later Go, even of the same series. So the command uses the version in the release's
-// go.mod, and downloads it if necessary.
+// A release may not compile with a later Go, even of the same series. So the command uses the toolchain that the
+// release's go.mod names, or else its version of Go, and downloads that if necessary.
 func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = checkout
@@ -58,7 +58,10 @@ func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proctest: %w", err)
 	}
-	line := goLine.FindSubmatch(goMod)
+	line := toolchainLine.FindSubmatch(goMod)
+	if line == nil {
+		line = goLine.FindSubmatch(goMod)
+	}
 	if line == nil {
 		return nil, fmt.Errorf("proctest: the go.mod in %s names no version of Go", checkout)
 	}
@@ -66,7 +69,10 @@ func GoCommand(checkout string, args ...string) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-var goLine = regexp.MustCompile(`(?m)^go (\S+)`)
+var (
+	toolchainLine = regexp.MustCompile(`(?m)^toolchain go(\S+)`)
+	goLine        = regexp.MustCompile(`(?m)^go (\S+)`)
+)
 
 // repository returns the top folder of the git repository. It skips the test if the sources aren't in one.
 func repository(tb testing.TB) string {
