@@ -11,8 +11,9 @@ import (
 
 func TestTheTimesOfAnEarlierReleaseStayWithTheirExport(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "docs.ndjson")
+	const line = `{"id":"b","saved_at":"1970-01-01T00:00:07.000Z"}` + "\n"
 	for _, file := range []string{name + TimesSuffix, name + TimesSuffix + PartialSuffix} {
-		if err := os.WriteFile(file, []byte(`{"id":"b","saved_at":"1970-01-01T00:00:07.000Z"}`+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(line), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}

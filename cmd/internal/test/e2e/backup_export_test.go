@@ -146,7 +146,8 @@ func TestACopyKeepsTheTimeOfAnAppend(t *testing.T) {
 	run("export", original, file, "--with-saved-at")
 	moveTimesBeside(t, file)
 	run("import", "old", file)
-	for _, name := range []string{original, "copy", "unzipped", "reowned", "piped", "undone", "prefixed", "synced", "old"} {
+	copies := []string{original, "copy", "unzipped", "reowned", "piped", "undone", "prefixed", "synced", "old"}
+	for _, name := range copies {
 		if got := list(name); len(got) != chats || !slices.Equal(got, want) {
 			t.Errorf("%s has\n%v, want\n%v", name, got, want)
 		}
