@@ -61,7 +61,7 @@ func CitationOf(d *Document) Citation {
 	if path := textMember(d.Metadata, `"path"`); path != "" && strings.Contains(d.Key().ID(), path) {
 		c.File = path
 	}
-	// Releases up to 9011f32 stored no checks. Their lines count until the document shows signs of an edit.
+	// Earlier releases stored no checks. Their lines count until the document shows signs of an edit.
 	isEdited := d.Moved || d.RenewedMs != 0 || strings.Count(c.lines, ",")+1 != d.SnippetCount
 	if c.checks == "" && isEdited {
 		c.lines = ""

@@ -49,7 +49,7 @@ def is_cut(fields: set[str]) -> Object:
     for field in fields:
         names = field.split(".")
         marks |= {".".join(["cut", *names[:i], "$cut"]) for i in range(len(names))}
-    # Releases up to 9011f32 have left out whole top-level fields of a long value, without marks.
+    # Versions up to 0.2.0 have left out whole top-level fields of a long value, without marks.
     unmarked = [
         {"long": {"$exists": True}, "cut": {"$exists": False}, f"value.{name}": {"$exists": False}}
         for name in sorted({field.partition(".")[0] for field in fields})
