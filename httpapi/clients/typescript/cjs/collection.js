@@ -287,7 +287,7 @@ class Collection {
                 await ticket.wait(options.signal);
                 const doc = await this.#scope.get(id, { ...options, consistency: "linearizable" }).catch(errors_js_1.failBeforeWrite);
                 if (!doc)
-                    throw (0, scope_js_1.missing)(id);
+                    throw (0, scope_js_1.missing)(id, this.#scope.owner);
                 const changes = typeof change === "function" ? await change(doc) : change;
                 if (!changes)
                     return doc;
@@ -337,13 +337,14 @@ class Collection {
             embeddings_base64: vectors,
             neighbors,
             ...(0, conditions_js_1.rankingBody)(others),
+            syntax: others.syntax ?? "plain",
             owners: (0, conditions_js_1.ownersOf)(owners, this.#scope.owner) ?? (this.#scope.owner && [this.#scope.owner]),
         };
         const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
-        const { hits, exact = true, warning, unembedded = 0 } = reply.body;
+        const { hits, exact = true, warning, warning_codes: warningCodes = [], unembedded = 0 } = reply.body;
         const { corrections = [], missing_shards: missingShards = [] } = reply.body;
         const understood = (0, conditions_js_1.understoodOf)(reply.body.understood);
-        const about = Object.entries({ exact, warning, unembedded, corrections, understood, missingShards });
+        const about = Object.entries({ exact, warning, warningCodes, unembedded, corrections, understood, missingShards });
         const found = hits.map(documents_js_1.fromJSON);
         if (neighbors)
             completeNeighbors(found);

@@ -35,7 +35,8 @@ function recallBody({ owner, owners, tags, ...others }, own) {
 }
 function factsOf(json) {
     const { facts, more, next_cursor: nextCursor, warning, unembedded = 0, corrections = [] } = json;
+    const warningCodes = json["warning_codes"] ?? [];
     const understood = (0, conditions_js_1.understoodOf)(json["understood"]);
-    const about = Object.entries({ more, nextCursor, warning, unembedded, corrections, understood });
+    const about = Object.entries({ more, nextCursor, warning, warningCodes, unembedded, corrections, understood });
     return Object.defineProperties(facts.map(factOf), Object.fromEntries(about.map(([n, value]) => [n, { value }])));
 }

@@ -486,6 +486,8 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   exact: boolean;
   /** Why only words were searched, or that no document has a field of the filter. */
   warning?: string;
+  /** The codes of what `warning` says, such as `words_only`. Unlike the text, they never change. Always set. */
+  warningCodes?: string[];
   /** How many of the searched snippets have no vector, so that a search by meaning misses them. Always set. */
   unembedded?: number;
   /** The words of the query that no text has, and those that were searched instead. */
@@ -594,7 +596,7 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
 
 export interface Facts<Meta extends object = Record<string, unknown>>
   extends Array<Fact<Meta>>,
-    Pick<Hits<Meta>, "warning" | "unembedded" | "corrections" | "understood"> {
+    Pick<Hits<Meta>, "warning" | "warningCodes" | "unembedded" | "corrections" | "understood"> {
   /** True if there are more facts. Continue a listing with `nextCursor`. For a question, raise the limit. */
   readonly more: boolean;
   readonly nextCursor?: string;
@@ -832,7 +834,7 @@ export interface SearchOptions<Meta extends object = Record<string, unknown>>
   /** Only documents with these ids. */
   ids?: readonly ID[];
   mode?: "text" | "vector" | "hybrid";
-  /** `plain`: `+required`, `-excluded`, `"a phrase"` and `prefix*` are plain words, not operators. */
+  /** The default is `plain`. With `operators`, the text may have `+required`, `-excluded`, `"a phrase"`, `prefix*`. */
   syntax?: "operators" | "plain";
   /** From 0 to 1: moves texts down that are similar to better ones. */
   diversity?: number;

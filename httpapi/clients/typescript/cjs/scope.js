@@ -1,7 +1,8 @@
 "use strict";
 Object.defineProperty(exports, "__esModule", { value: true });
-exports.incomplete = exports.missing = exports.collectionPath = exports.Scope = void 0;
+exports.incomplete = exports.collectionPath = exports.Scope = void 0;
 exports.warnOfVectors = warnOfVectors;
+exports.missing = missing;
 exports.inPath = inPath;
 exports.inURLs = inURLs;
 const conditions_js_1 = require("./conditions.js");
@@ -123,8 +124,11 @@ function warnOfVectors(reembedded, otherModel) {
 }
 const collectionPath = (name) => `/v1/collections/${inPath(name)}`;
 exports.collectionPath = collectionPath;
-const missing = (id) => new errors_js_1.SnipdbError("there is no such document", { code: "not_found", status: 404, outcome: "not_applied", id });
-exports.missing = missing;
+function missing(id, owner) {
+    const hint = owner ? "" : ". The call named no owner: if ids are per owner, use forOwner";
+    const about = ({ code: "not_found", status: 404, outcome: "not_applied", id });
+    return new errors_js_1.SnipdbError(`there is no such document${hint}`, about);
+}
 const incomplete = (...reasons) => new errors_js_1.SnipdbError(`an earlier attempt was applied, but its response is no longer known: ${reasons.join("; ")}`, {
     code: "outcome_unknown",
     outcome: "unknown",

@@ -2,6 +2,7 @@
 Object.defineProperty(exports, "__esModule", { value: true });
 exports.Transport = void 0;
 exports.retryOf = retryOf;
+exports.warnsOfNoEmbedder = warnsOfNoEmbedder;
 exports.sleep = sleep;
 const errors_js_1 = require("./errors.js");
 const ids_js_1 = require("./ids.js");
@@ -336,13 +337,20 @@ function resultsOf(headers, lines) {
     if (warning) {
         headers = new Headers(headers);
         headers.set("X-Snipdb-Warning", warning);
+        headers.set("X-Snipdb-Warning-Codes", last.warning_codes?.join() ?? "");
     }
-    const hasWaited = last?.done && (last.status === 200 || warning?.includes("has no embedder"));
+    const hasWaited = last?.done && (last.status === 200 || warnsOfNoEmbedder(headers));
     if (results.length > 0)
         return { status: hasWaited ? 200 : 202, headers, body: results, index };
     if (!first?.code)
         throw new Error("the node answered none of the lines");
     return { status: first.status, headers, body: first, index: 0 };
+}
+function warnsOfNoEmbedder(headers) {
+    const codes = headers.get("X-Snipdb-Warning-Codes");
+    if (codes)
+        return codes.split(",").includes("no_embedder");
+    return headers.get("X-Snipdb-Warning")?.includes("has no embedder") ?? false;
 }
 function sleep(milliseconds, signal) {
     return (new Promise((resolve, reject) => {

@@ -21,7 +21,7 @@ class VectorWait {
     async after({ status, headers, body }, written) {
         if (status !== 202)
             return true;
-        if (headers.get("X-Snipdb-Warning")?.includes("has no embedder"))
+        if ((0, transport_js_1.warnsOfNoEmbedder)(headers))
             return false;
         this.#revision = body.revision ?? 0;
         return await this.#follow(written).catch((error) => this.#giveUp(error));

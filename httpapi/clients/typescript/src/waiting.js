@@ -1,7 +1,7 @@
 // Implements `wait: "embedded"`: polls the written documents for as long as new vectors keep arriving.
 import { SnipdbError } from "./errors.js";
 import { inURLs } from "./scope.js";
-import { sleep } from "./transport.js";
+import { sleep, warnsOfNoEmbedder } from "./transport.js";
 
 /**
  * @import { CallOptions, Owner } from "./index.js"
@@ -49,7 +49,7 @@ export class VectorWait {
   async after({ status, headers, body }, written) {
     if (status !== 202) return true;
     // No vectors will come without an embedder. The caller has already been shown the node's warning.
-    if (headers.get("X-Snipdb-Warning")?.includes("has no embedder")) return false;
+    if (warnsOfNoEmbedder(headers)) return false;
     this.#revision = body.revision ?? 0;
     return await this.#follow(written).catch((error) => this.#giveUp(error));
   }

@@ -149,8 +149,6 @@ class SnipdbVectorStore(VectorStore):
     def _search(
         self, k: int, filter: dict[str, Any] | None = None, score_threshold: float | None = None, **kwargs: Any
     ) -> list[snipdb.Hit]:
-        if "text" in kwargs:
-            kwargs.setdefault("syntax", "plain")  # in somebody's question, "-Lisbon" is no operator
         if "vector" in kwargs and not self._cosine:
             kwargs["vectors"] = True  # to compute the cosines
         if "vector" not in kwargs and score_threshold:

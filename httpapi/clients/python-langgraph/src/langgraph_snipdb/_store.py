@@ -217,7 +217,7 @@ class SnipdbStore(BaseStore):
             docs = list(self._docs.list(where, order="-updated_at", limit=op.offset + op.limit))[op.offset :]
             return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in docs]
         where["hidden"] = {"$exists": False}
-        query: dict[str, Any] = {"text": op.query, "syntax": "plain"} if vector is None else {"vector": vector}
+        query: dict[str, Any] = {"text": op.query} if vector is None else {"vector": vector}
         query["vectors"] = vector is not None and not self._cosine
         hits = self._docs.search(**query, where=where, limit=op.limit, offset=op.offset, group_by="document")
         found = {(doc.owner, doc.id): doc for doc in self._docs.get([hit.id for hit in hits])}

@@ -154,7 +154,7 @@ class SnipdbVectorStore(BasePydanticVectorStore):
             where = {"$and": [where, {"ref_doc_id": {"$in": query.doc_ids}}]}
         # An index passes an empty list of nodes if its store has the texts.
         selection: dict[str, Any] = {"ids": query.node_ids} if query.node_ids else {}
-        more = {"syntax": "plain"} | more | options
+        more |= options
         hits: list[snipdb.Hit] = self._collection.search(where=where, limit=limit, **selection, **more)
         if diverse and hits:
             # With its own measure, LlamaIndex would convert both lists to arrays for each pair that it compares.

@@ -180,6 +180,8 @@ class Hits(list[Hit]):
 
     warning: str = ""
     """Why only words were searched, or that no document has a field of the filter."""
+    warning_codes: Sequence[str] = ()
+    """The codes of what `warning` says, such as "words_only". Branch on these, because the text may change."""
     exact: bool = True
     """No better hit was missed."""
     unembedded: int = 0
@@ -559,6 +561,7 @@ def hits(raw: Mapping[str, Any]) -> Hits:
 def add_notes(found: Any, raw: Mapping[str, Any]) -> None:
     """Give Hits or Facts what the response says about the search as a whole."""
     found.warning = raw.get("warning", "")
+    found.warning_codes = raw.get("warning_codes", [])
     found.unembedded = raw.get("unembedded", 0)
     found.corrections = [Correction(one["from"], one["to"]) for one in raw.get("corrections", ())]
     understood = raw.get("understood", {})

@@ -5,7 +5,7 @@ from itertools import accumulate
 from typing import Any
 
 from ._calls import Reply, Request, Steps, to_json
-from ._cluster import log, retry_of
+from ._cluster import log, retry_of, warns_of_no_embedder
 from ._errors import Error, after_changes, error_of
 
 # A node sends each line's result while later lines are still arriving, but httpx reads no response until it has sent
@@ -107,10 +107,13 @@ class Import(Request):
             # The node sends the response headers before it reads any document. So an import's warning comes in the last
             # line of the response instead of in a header.
             last = failed or {}
-            warning = last.get("warning", "")
-            self.has_waited &= (last.get("done", False) and last.get("status") == 200) or "has no embedder" in warning
+            warning = {
+                "x-snipdb-warning": last.get("warning", ""),
+                "x-snipdb-warning-codes": ",".join(last.get("warning_codes", ())),
+            }
+            self.has_waited &= (last.get("done", False) and last.get("status") == 200) or warns_of_no_embedder(warning)
             revision = max(revision, last.get("index", 0))
-            return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), "x-snipdb-warning": warning})
+            return Reply(200, {**reply.headers, "x-snipdb-index": str(revision), **warning})
         if failed and failed.get("code"):
             return Reply(failed.get("status", 503), reply.headers, to_json(failed))
         return Reply(error=reply.error or EOFError("the response has no results"))

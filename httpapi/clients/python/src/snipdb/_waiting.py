@@ -8,7 +8,7 @@ from time import monotonic
 from typing import Any
 
 from ._calls import Reply, Request, Sleep, Steps
-from ._cluster import warn
+from ._cluster import warn, warns_of_no_embedder
 from ._conditions import id_portions
 from ._data import Owner
 from ._errors import Error
@@ -52,7 +52,7 @@ class VectorWait:
         if reply.status != 202:
             return True
         # No vectors will come without an embedder. The caller has already been shown the node's warning.
-        if "has no embedder" in reply.headers.get("x-snipdb-warning", ""):
+        if warns_of_no_embedder(reply.headers):
             return False
         self._revision = json.loads(reply.body).get("revision", 0)
         return (yield from self._wait(written))
