@@ -548,7 +548,8 @@ func (q *searchFor) diversify(rest []expected) (taken []expected) {
 // query returns a random search.
 func (w *searchWorld) query() *searchFor {
 	q := &searchFor{Search: snippet.Search{Limit: 1 + w.r.IntN(20), Offset: w.r.IntN(2) * w.r.IntN(30),
-		Mode: []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}[w.r.IntN(3)]}}
+		Syntax: snippet.Operators,
+		Mode:   []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}[w.r.IntN(3)]}}
 	word := func() string { return worldWords[min(w.r.IntN(len(worldWords)), w.r.IntN(len(worldWords)))] }
 	seen := map[string]int{} // indexes in q.clauses
 	for range 1 + w.r.IntN(4) {
@@ -563,9 +564,6 @@ func (w *searchWorld) query() *searchFor {
 		c.not = c.not && !c.must
 		q.Text += c.String() + " "
 		add := []clause{c}
-		if c.String() == "-a" { // it names an option, as in "ls -a", so it is searched for with and without its sign
-			add = []clause{{words: []string{"a"}}, {words: []string{"-a"}}}
-		}
 		if len(c.words) > 1 && !c.must && !c.not {
 			for _, word := range c.words {
 				add = append(add, clause{words: []string{word}})
@@ -920,7 +918,7 @@ func TestPrefixLimitCountsWordsOfTheSearchedOwners(t *testing.T) {
 	m.must(ownedDoc("d1", "o1", many...), ownedDoc("d2", "o2", text("apple")), ownedDoc("d3", "o3", many...),
 		deleteDoc("d3"), ownedDoc("d4", "o3", text("ant")))
 	search := func(text string, owners ...string) (*snippet.SearchResult, error) {
-		q := &snippet.Search{Text: text}
+		q := &snippet.Search{Text: text, Syntax: snippet.Operators}
 		for _, o := range owners {
 			q.Owners = append(q.Owners, snippet.Owner{Type: "agent", ID: o})
 		}

@@ -66,6 +66,26 @@ func manyPoints(n, textBytes int) string {
 	return `{"points":[` + strings.Join(points, ",") + "]}"
 }
 
+func TestQdrantComparesTimesInMicroseconds(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	n.result(t, "PUT", pointsPath, `{"points":[{"id":1,"vector":[1,0],"payload":{"at":"2026-01-01T00:00:00.1234567Z"}}]}`)
+	for bound, want := range map[string]int{"gt": 0, "lte": 1, "gte": 1, "lt": 0} {
+		for _, fraction := range []string{"123456", "1234569"} {
+			filter := fmt.Sprintf(`{"must":{"key":"at","range":{%q:"2026-01-01T00:00:00.%sZ"}}}`, bound, fraction)
+			n.wantResult(t, pointsPath+"/count", `{"filter":`+filter+`}`, fmt.Sprintf(`{"count":%d}`, want))
+		}
+	}
+}
+
+func TestQdrantTakesAQueryWithoutPrefetchScores(t *testing.T) {
+	n := startNode(t, nil)
+	n.result(t, "PUT", "/collections/c", plane)
+	const query = `{"query":[1,1],"with_prefetch_scores":false}`
+	n.wantResult(t, pointsPath+"/query", query, `{"points":[]}`)
+	n.wantResult(t, pointsPath+"/query/batch", `{"searches":[`+query+`]}`, `[{"points":[]}]`)
+}
+
 //test:long
 func TestQdrantHasNoPageLimits(t *testing.T) {
 	const total = 2*snippet.MaxPage + 100
@@ -210,6 +230,7 @@ func TestQdrantRefusesWhatItDoesNotServe(t *testing.T) {
 		{query, `{"query":{"nearest":{"indices":[1],"values":[1]}}}`, 400, "sparse"},
 		{query, `{"query":{"fusion":"rrf"}}`, 400, "fusion"},
 		{query, `{"query":[1,1],"prefetch":{"query":[1,1]}}`, 400, "prefetch"},
+		{query, `{"query":[1,1],"with_prefetch_scores":true}`, 400, "prefetch"},
 		{query, `{"query":{"recommend":{"positive":[1]}}}`, 400, "recommendations"},
 		{query, `{"query":{"text":"a","model":"m"}}`, 400, "inference"},
 		{query, `{"query":1}`, 400, "by the id"},

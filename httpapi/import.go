@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/ndjson"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
@@ -47,7 +48,7 @@ func importDocuments(x *exchange) (*reply, error) {
 		StartResponse:     func() { x.startStream(wire.TypeNDJSON) },
 		Queue:             x.queueOfImport,
 		RateLimit:         func() float64 { return transport.LowestRate(x.s.backend.Limits(), x.origin(1)) },
-		NoEmbedderWarning: func(ctx context.Context) string { return x.noEmbedderWarning(ctx, true) },
+		NoEmbedderWarning: func(ctx context.Context) apierr.Warning { return x.noEmbedderWarning(ctx, true) },
 	})
 	return &reply{written: true}, err
 }

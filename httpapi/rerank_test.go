@@ -81,6 +81,9 @@ func TestReranking(t *testing.T) {
 		if !slices.Equal(got, first[2:5]) || !strings.Contains(result.Warning, warning) {
 			t.Errorf("%s: the hits are %v, and the warning is %q", fields, got, result.Warning)
 		}
+		if slices.Contains(result.WarningCodes, wire.WarningRerankFailed) != (warning != "") {
+			t.Errorf("%s: the warning has the codes %q", fields, result.WarningCodes)
+		}
 	}
 	n.want(t, 422, nil, "POST", notes+"/search", `{"vector":[1,2],"rerank":true}`)
 	n.want(t, 422, nil, "POST", notes+"/search", `{"text":"word","rerank":true,"diversity":0.5}`)

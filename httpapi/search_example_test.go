@@ -82,7 +82,18 @@ func TestTheOwnerOfAnExample(t *testing.T) {
 	const a1, bob = `{"type":"agent","id":"a1"}`, `{"type":"agent","id":"bob"}`
 	root := n.as(rootToken)
 	own := n.as(n.token(t, `{"role":"read","owner":`+a1+`}`))
-	n.wantHits(t, notes, `{"like":{"id":"mine"},"owners":[`+bob+`]}`, "theirs", root...)
+	n.wantHits(t, notes, `{"like":{"id":"mine","owner":`+a1+`},"owners":[`+bob+`]}`, "theirs", root...)
+	n.wantHits(t, notes, `{"like":{"id":"mine"},"owners":[`+bob+`,`+a1+`]}`, "theirs", root...)
+	// The error doesn't tell another owner's document from a missing one.
+	refusal := func(id string) string {
+		body := `{"like":{"id":"` + id + `"},"owners":[` + bob + `]}`
+		return strings.ReplaceAll(n.want(t, 404, nil, "POST", notes+"/search", body, root...).problem(t).Detail, id, "")
+	}
+	for _, id := range []string{"mine", "nobodys"} {
+		if got := refusal(id); got != refusal("absent") || !strings.Contains(got, "like.owner") {
+			t.Errorf("the example %q is refused with: %s", id, got)
+		}
+	}
 	n.wantHits(t, notes, `{"like":{"id":"mine"}}`, "", own...)
 	for _, id := range []string{"theirs", "nobodys"} {
 		n.want(t, 404, nil, "POST", notes+"/search", `{"like":{"id":"`+id+`"}}`, own...)

@@ -42,12 +42,12 @@ func TestAnExplanationHasTheMatchedWords(t *testing.T) {
 	n.want(t, 201, nil, "PUT", notes+"/docs/a",
 		`{"title":"Billing","content":"Refunds are paid. You receive Refunds by getTotal, or we are refunding."}`)
 	for fields, want := range map[string]string{
-		`"text":"refund billing absent"`:          "Billing Refunds refunding",
-		`"text":"recieve"`:                        "receive",
-		`"text":"+refunds -absent pai*"`:          "Refunds paid",
-		`"text":"getTotal"`:                       "getTotal",
-		`"text":"total"`:                          "Total",
-		`"text":"paid -billing","syntax":"plain"`: "Billing paid",
+		`"text":"refund billing absent"`:                      "Billing Refunds refunding",
+		`"text":"recieve"`:                                    "receive",
+		`"text":"+refunds -absent pai*","syntax":"operators"`: "Refunds paid",
+		`"text":"getTotal"`:                                   "getTotal",
+		`"text":"total"`:                                      "Total",
+		`"text":"paid -billing"`:                              "Billing paid",
 	} {
 		hit := n.explainedHits(t, fields)[0]
 		text := hit.Explain.Text

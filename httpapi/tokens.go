@@ -163,7 +163,7 @@ func revokeToken(c *call) (*reply, error) {
 		err = apierr.New(wire.CodeNotFound, "",
 			"there is no token %q. If it was revoked, these shards haven't confirmed that: %s", c.id, unconfirmed)
 	default:
-		c.g.Writer.Header().Set(wire.HeaderWarning,
+		c.prependWarning(wire.WarningRevocationUnconfirmed,
 			"the token is revoked, but may still work in the shards that haven't confirmed that: "+unconfirmed)
 	}
 	return &reply{status: http.StatusNoContent}, err

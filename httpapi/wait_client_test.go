@@ -25,6 +25,7 @@ func (l lateVectors) RoundTrip(r *http.Request) (*http.Response, error) {
 	response, err := l.n.client.Do(r)
 	if err == nil {
 		response.Header.Del(wire.HeaderWarning) // the node hasn't waited, because the collection has no embedder
+		response.Header.Del(wire.HeaderWarningCodes)
 	}
 	return response, err
 }

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -119,6 +120,7 @@ func windowSearches(tb testing.TB, recent windowDocument) []windowSearch {
 func (s *windowSearch) check(t *testing.T, st *Store, analyzer snippet.Analyzer) error {
 	q := s.query
 	q.Limit = 4 * windowSize
+	q.Syntax = cmp.Or(q.Syntax, snippet.Operators)
 	if err := q.Normalize(); err != nil {
 		return err
 	}

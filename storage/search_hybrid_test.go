@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -115,6 +116,7 @@ func TestOperatorsHoldForTheHitsByVector(t *testing.T) {
 		{snippet.Search{Text: "server -gunicorn", Mode: snippet.ByVector, Limit: 1}, []string{"g0"}},
 	} {
 		test.q.Vector = snippet.VectorOf([]float32{1, 0})
+		test.q.Syntax = cmp.Or(test.q.Syntax, snippet.Operators)
 		if got := find(t, db, test.q); !slices.Equal(got, test.want) {
 			t.Errorf("%+v finds %v, want %v", test.q, got, test.want)
 		}

@@ -34,7 +34,7 @@ func TestPhrasesAreFoundWithSignatures(t *testing.T) {
 	})
 	signatures := func() bool { return db.words.Stats().WordCacheBytes > 2*4*textindex.SignatureBlockSize }
 	eventually(t, "two signature blocks", signatures)
-	phrase := snippet.Search{Text: `+"one two"`, Limit: 1000}
+	phrase := snippet.Search{Text: `+"one two"`, Syntax: snippet.Operators, Limit: 1000}
 	before := find(t, db, phrase)
 	if want := documents / len(contents) * 2; len(before) != want {
 		t.Fatalf("%d documents have the phrase, want %d", len(before), want)
@@ -82,7 +82,7 @@ func TestSignaturesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 	})
 	held := uint64(0)
 	eventually(t, "a signature block", func() bool {
-		if got := find(t, db, snippet.Search{Text: `+"one two"`, Limit: 1000}); len(got) != documents/2 {
+		if got := find(t, db, snippet.Search{Text: `+"one two"`, Syntax: snippet.Operators, Limit: 1000}); len(got) != documents/2 {
 			t.Fatalf("%d documents have the phrase, want %d", len(got), documents/2)
 		}
 		held = db.words.Stats().WordCacheBytes

@@ -25,6 +25,8 @@ type memory struct {
 	renewed int64 // a day, or 0
 	texts   []string
 	cosines []float64
+	// metadata is canonical JSON, or empty.
+	metadata string
 }
 
 func fact(id string, day int64, text string, cosine float64) memory {
@@ -50,6 +52,7 @@ func storeMemories(t *testing.T, metric snippet.Metric, length float64, all ...m
 			c.LastOrdinal++
 			d := &snippet.Document{ID: m.id, Owner: m.owner, Ordinal: c.LastOrdinal, CreatedMs: m.day * dayMs,
 				Title: m.title, RenewedMs: m.renewed * dayMs, SnippetCount: len(m.texts), EmbeddedCount: len(m.texts)}
+			d.Metadata = []byte(m.metadata)
 			for i, text := range m.texts {
 				x := m.cosines[i]
 				must(t, b.PutSnippet(c.ID, d, &snippet.Snippet{

@@ -197,6 +197,12 @@ func TestAFactLosesNothingByItsThirdPerson(t *testing.T) {
 	}
 }
 
+// remembered marks a document as remember does.
+func remembered(m memory) memory {
+	m.metadata = `{"text_sha256":"00"}`
+	return m
+}
+
 func TestADateLiftsNoOtherSubjectAboveAGoodMatch(t *testing.T) {
 	facts := append(unrelatedFacts(20), fact("ramen", 0, "Her favourite food is ramen.", 0.7),
 		fact("flight", 0, "Flight to Oslo on 25 August 1970.", 0.3), fact("late", 300, "It snows.", 0))
@@ -204,7 +210,7 @@ func TestADateLiftsNoOtherSubjectAboveAGoodMatch(t *testing.T) {
 	if _, got := recall(t, storeMemories(t, snippet.Cosine, 1, facts...), q); got[0] != "ramen" {
 		t.Errorf("got %v", got)
 	}
-	facts = append(facts, fact("soup", 0, "Her food in August was soup.", 0.6))
+	facts = append(facts, remembered(fact("soup", 0, "Her food in August was soup.", 0.6)))
 	if _, got := recall(t, storeMemories(t, snippet.Cosine, 1, facts...), q); got[0] != "soup" {
 		t.Errorf("with a hit that has the date and the subject: got %v", got)
 	}
@@ -296,5 +302,55 @@ func TestMinRelevanceHidesNoHitFromTheTimeOfTheQuery(t *testing.T) {
 		if hits, _ := recall(t, db, q); len(hits) != 150 {
 			t.Errorf("%s: found %d of 150 hits", mode, len(hits))
 		}
+	}
+}
+
+func TestAnAsideAboutTimeBuriesNoBetterDocument(t *testing.T) {
+	const (
+		answer = "Paid parental leave is 16 weeks long, and can begin as soon as your baby is born."
+		weaker = "Your badge keeps working during a long absence, such as parental leave."
+		aside  = "My baby was born last week, how long is parental leave?"
+		newDay = 188 // in the week before the search
+	)
+	thanks := chat("talk", newDay, []float64{0.35, 0}, "User: That was a long parental leave.", "Assistant: Noted.")
+	for _, c := range []struct {
+		name, question, want string
+		added                []memory
+	}{
+		{"a weaker page", aside, "old", []memory{fact("new", newDay, weaker, 0.4)}},
+		{"a page with a label", aside, "old", []memory{fact("new", newDay, "Badges: "+weaker, 0.4)}},
+		{"an entry of an FAQ", aside, "old", []memory{fact("new", newDay, "A: "+weaker, 0.4)}},
+		{"an equal page", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68)}},
+		{"an equal page beside turns", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68), thanks}},
+		{"a page with the whole topic", "Who took parental leave last week?", "new", []memory{
+			fact("new", newDay, "After the release and a short trip to Rome, Kim took parental leave for a month.", 0.5),
+			fact("short", 10, "Lee took parental leave.", 0.8),
+		}},
+		{"no topic", "What was parental last week?", "new", []memory{fact("new", newDay, weaker, 0.4)}},
+		{"a fact", aside, "new", []memory{remembered(fact("new", newDay, weaker, 0.4))}},
+		{"a role's turn", aside, "new", []memory{fact("new", newDay, "User: "+weaker, 0.4)}},
+		{"a speaker's turn", aside, "new", []memory{chat("new", newDay, []float64{0.4, 0}, "Bo: "+weaker, "Bo: Fine.")}},
+	} {
+		all := slices.Concat(unrelatedFacts(5), []memory{fact("old", 10, answer, 0.7)}, c.added)
+		db := storeMemories(t, snippet.Cosine, 1, all...)
+		now := time.UnixMilli(195 * dayMs).UTC()
+		for _, mode := range []snippet.Mode{snippet.ByText, snippet.Hybrid} {
+			for _, userTime := range []time.Time{{}, now} {
+				q := snippet.Search{Text: c.question, Mode: mode, Understand: true, NowMs: now.UnixMilli(), UserTime: userTime}
+				if _, got := recall(t, db, q); got[0] != c.want {
+					t.Errorf("%s, mode %s, the user's time %v: got %v, want %s first", c.name, mode, userTime, got, c.want)
+				}
+			}
+		}
+	}
+}
+
+func TestADateDecidesAmongDocumentsIfOtherDaysHaveNoAnswer(t *testing.T) {
+	db := storeMemories(t, snippet.Cosine, 1, append(unrelatedFacts(5),
+		fact("lake", 194, "Rode to the lake.", 0.05), fact("bank", 190, "Called the bank.", 0.3))...)
+	q := snippet.Search{Text: "Summarize my diary from yesterday", Understand: true}
+	q.UserTime = time.UnixMilli(195 * dayMs).UTC().Add(12 * time.Hour)
+	if _, got := recall(t, db, q); got[0] != "lake" {
+		t.Errorf("got %v", got)
 	}
 }

@@ -256,6 +256,8 @@ type Meta struct {
 	// the collection has no embedder, if WaitEmbedded ended early, or if OrderBy seems to have been used by mistake for
 	// Order, as in OrderBy: "-created_at".
 	Warning string
+	// WarningCodes has the codes of what Warning says, such as wire.WarningNoEmbedder or WarningWaitEnded.
+	WarningCodes []string
 	// Attempts is the number of requests sent, Endpoint where the last one went.
 	Attempts int
 	Endpoint string

@@ -130,6 +130,7 @@ func ExampleClient_Search() {
 	// With both a text and a vector, the two rankings are combined.
 	found, _, err := db.Search(context.Background(), "notes", wire.SearchInput{
 		Text:   `paragraph "first paragraph" -draft`,
+		Syntax: "operators",
 		Owners: client.Only(agents), // without agents, nothing is found
 		Filter: json.RawMessage(`{"lang": "en"}`),
 	})

@@ -22,7 +22,10 @@ const (
 	pollIDs = 100
 )
 
-// waitEndedEarly is the warning about a write with WaitEmbedded whose texts still lack vectors.
+// WarningWaitEnded is in Meta.WarningCodes after a write with WaitEmbedded whose texts still lack vectors.
+const WarningWaitEnded = "wait_ended"
+
+// waitEndedEarly is the text of that warning.
 const waitEndedEarly = "the write is stored, but the wait for its vectors has ended early. Until its texts are " +
 	"embedded, only their words find them; \"snipctl wait COLLECTION\" waits for the rest, or says why they fail"
 
@@ -31,12 +34,13 @@ const waitEndedEarly = "the write is stored, but the wait for its vectors has en
 func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T, Meta, error) {
 	w := &vectorWait{client: c, write: r, began: time.Now(), onlyTexts: onlyTexts(in)}
 	out, header, meta, err := callWithHeader[T](ctx, c, r)
-	if err != nil || meta.Status != http.StatusAccepted || strings.Contains(meta.Warning, "has no embedder") {
+	if err != nil || meta.Status != http.StatusAccepted || warnsOfNoEmbedder(meta) {
 		return out, meta, err
 	}
 	knowsAll := w.addWritten(in, out)
 	if !w.run(ctx, &meta) || !knowsAll {
 		meta.Warning = waitEndedEarly
+		meta.WarningCodes = []string{WarningWaitEnded}
 		c.core.warnings.report(meta.Warning, c.core.opts.OnWarning)
 		return out, meta, nil
 	}
@@ -45,6 +49,13 @@ func callAndWait[T any](ctx context.Context, c *Client, r *request, in any) (*T,
 		meta.Status = http.StatusCreated
 	}
 	return out, meta, nil
+}
+
+func warnsOfNoEmbedder(meta Meta) bool {
+	if meta.WarningCodes == nil { // the last release's nodes send no codes
+		return strings.Contains(meta.Warning, "has no embedder")
+	}
+	return slices.Contains(meta.WarningCodes, wire.WarningNoEmbedder)
 }
 
 // vectorWait is the state of one write's wait for its vectors.

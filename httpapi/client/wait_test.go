@@ -19,9 +19,9 @@ type slowEmbedder struct {
 	earlier, old int
 	// stopsAfter is how many further texts ever get a vector.
 	stopsAfter int
-	// warning comes with the response to the write.
-	warning string
-	title   string
+	// warning and its codes come with the response to the write.
+	warning, codes string
+	title          string
 }
 
 func (e slowEmbedder) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -37,6 +37,7 @@ func (e slowEmbedder) RoundTrip(r *http.Request) (*http.Response, error) {
 	var body any = wire.DocumentList{Items: []wire.Document{doc}}
 	if r.Method != http.MethodGet {
 		w.Header().Set(wire.HeaderWarning, e.warning)
+		w.Header().Set(wire.HeaderWarningCodes, e.codes)
 		w.WriteHeader(http.StatusAccepted)
 		body = doc
 	}
@@ -57,7 +58,9 @@ func TestAWaitForVectorsLastsWhileTheyMakeProgress(t *testing.T) {
 		{"a stall", slowEmbedder{stopsAfter: 8}, 0, time.Hour, 70, waitEndedEarly},
 		{"the embedder is down", slowEmbedder{}, 0, time.Hour, 10, waitEndedEarly},
 		{"another warning", slowEmbedder{warning: "other"}, 0, time.Hour, 10, waitEndedEarly},
-		{"no embedder", slowEmbedder{warning: noEmbedder}, 0, time.Hour, 0, noEmbedder},
+		{"no embedder", slowEmbedder{warning: "other words", codes: "a,no_embedder"}, 0, time.Hour, 0, "other words"},
+		{"another code", slowEmbedder{warning: noEmbedder, codes: "a"}, 0, time.Hour, 10, waitEndedEarly},
+		{"no embedder, at a node of the last release", slowEmbedder{warning: noEmbedder}, 0, time.Hour, 0, noEmbedder},
 		{"the client's timeout", slowEmbedder{stopsAfter: 20}, time.Minute, time.Hour, 60, waitEndedEarly},
 		{"the context's deadline", slowEmbedder{stopsAfter: 20}, 0, time.Minute, 54, waitEndedEarly},
 	} {

@@ -121,11 +121,12 @@ type RecallResult struct {
 	// by text, raise the limit.
 	More       bool   `json:"more"`
 	NextCursor string `json:"next_cursor,omitempty"`
-	// Unembedded, corrections, understood and warning mean the same as in a search result.
-	Unembedded  uint64       `json:"unembedded,omitempty"`
-	Corrections []Correction `json:"corrections,omitempty"`
-	Understood  *Understood  `json:"understood,omitempty"`
-	Warning     string       `json:"warning,omitempty"`
+	// Unembedded, corrections, understood, warning and warning_codes mean the same as in a search result.
+	Unembedded   uint64       `json:"unembedded,omitempty"`
+	Corrections  []Correction `json:"corrections,omitempty"`
+	Understood   *Understood  `json:"understood,omitempty"`
+	Warning      string       `json:"warning,omitempty"`
+	WarningCodes []string     `json:"warning_codes,omitempty"`
 }
 
 // Fact is a document with one of its snippets, and its place in a history.

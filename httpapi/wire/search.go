@@ -16,8 +16,8 @@ type SearchInput struct {
 	// and vector. The query is the mean of the vectors of the document's first 100 snippets. If they have none, or with
 	// the mode text, it is their first 2,000 bytes of text. The mode hybrid uses both.
 	Like *Example `json:"like,omitempty"`
-	// Syntax is operators (the default) or plain. With operators, the text may have +required and -excluded words, "a
-	// phrase" and prefix*. With plain, it is only words.
+	// Syntax is plain (the default) or operators. A plain text is only words. With operators, it may have +required and
+	// -excluded words, "a phrase" and prefix*.
 	Syntax string `json:"syntax,omitempty"`
 	// Typos is true by default: a word that the searched owners' snippets don't have is replaced by their most frequent
 	// word of five or more letters that is one edit away. Numbers, identifiers, quoted text and words with an operator
@@ -25,8 +25,9 @@ type SearchInput struct {
 	// keeps count.
 	Typos *bool `json:"typos,omitempty"`
 	// Understand is true by default: if the text names one speaker of the searched conversations, that speaker's turns
-	// come first, and a date in the text acts as around. The embedder gets the text without the speakers' names. A hybrid
-	// search also demotes long turns. It has no effect in the mode vector.
+	// come first. A date in the text acts as around for turns and facts, and decides between other hits that match about
+	// equally well. The embedder gets the text without the speakers' names. A hybrid search also demotes long turns. It
+	// has no effect in the mode vector.
 	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
@@ -94,7 +95,8 @@ type SearchInput struct {
 // Example is the document of a search by example.
 type Example struct {
 	ID string `json:"id"`
-	// Owner is needed only if ids are per owner. It defaults to the token's owner, or to the only one in owners.
+	// Owner is the document's owner. Without it, the document must belong to the token's owner, or to one of the search's
+	// owners if it has any. If ids are per owner, a search with several owners needs it.
 	Owner *Owner `json:"owner,omitempty"`
 	// Index makes one snippet the example. The whole document is still left out.
 	Index *int `json:"index,omitempty"`
@@ -116,12 +118,18 @@ type SearchResult struct {
 	TookMS     float64 `json:"took_ms"`
 	// Corrections are the words of the text that were taken for typos, in order.
 	Corrections []Correction `json:"corrections,omitempty"`
+	// Required has the words and phrases with the operator +, as they were typed.
+	Required []string `json:"required,omitempty"`
+	// Excluded has the words and phrases with the operator -, as they were typed.
+	Excluded []string `json:"excluded,omitempty"`
 	// Understood is absent if the text names no speaker and no period.
 	Understood *Understood `json:"understood,omitempty"`
 	// Warning says why only the text was searched although the collection has an embedder, why the hits were not
 	// reranked, that the model can't read some texts, that no document has a field of the filter, or that the text index
 	// is being rebuilt after an upgrade.
 	Warning string `json:"warning,omitempty"`
+	// WarningCodes has a stable code for each thing that the warning says, such as words_only.
+	WarningCodes []string `json:"warning_codes,omitempty"`
 	// MissingShards are the shards that were not searched because they are down. Only a search with Partial has any.
 	MissingShards []string `json:"missing_shards,omitempty"`
 }

@@ -2,6 +2,31 @@ package wire
 
 import "fmt"
 
+// The codes of warnings, in HeaderWarningCodes and in the field warning_codes. Programs should branch on these, and not
+// on a warning's text. More may be added.
+const (
+	// WarningNoEmbedder means that the collection's texts get no vectors.
+	WarningNoEmbedder = "no_embedder"
+	// WarningWordsOnly means that a search has fallen back on keywords.
+	WarningWordsOnly = "words_only"
+	// WarningUnreadableText means that the query, or some texts, are mostly unknown tokens for the model.
+	WarningUnreadableText = "unreadable_text"
+	// WarningRerankFailed means that the hits weren't reranked, or only with a part of their texts.
+	WarningRerankFailed = "rerank_failed"
+	// WarningUnknownField means that no document has a metadata field that the request names.
+	WarningUnknownField = "unknown_field"
+	// WarningIndexOutdated means that the text index is being rebuilt after an upgrade.
+	WarningIndexOutdated = "index_outdated"
+	// WarningModelChanging means that a change of the collection's model has affected the request.
+	WarningModelChanging = "model_changing"
+	// WarningModelMismatch means that vectors may be of another model than the embedder has.
+	WarningModelMismatch = "model_mismatch"
+	// WarningEmbedderFailed means that the embedder made no vector when it was tried.
+	WarningEmbedderFailed = "embedder_failed"
+	// WarningRevocationUnconfirmed means that a revoked token may still work in some shards.
+	WarningRevocationUnconfirmed = "revocation_unconfirmed"
+)
+
 // NoEmbedderWarning says that a collection's texts get no vectors, and what to do. defaultEmbedder is the one that new
 // collections get; "" if there is none, or if that is unknown.
 func NoEmbedderWarning(collection, defaultEmbedder string) string {

@@ -18,6 +18,8 @@ type foundDocument struct {
 	*snippet.Document
 	// stripped says that Document lacks its metadata: see wholeDocument.
 	stripped bool
+	// isFact is snippet.IsFact of the whole document.
+	isFact bool
 	// shown is the document with its metadata. It is nil until a hit in this document is read for the response.
 	shown *snippet.Document
 	// largeBytes is the whole document's LargeBytes. charged says that chargeLarge has charged them in advance.
@@ -77,6 +79,7 @@ func (x *searcher) wholeDocument(id string) (*foundDocument, *snippet.Document, 
 	if found == nil {
 		found = x.keepDocument(d)
 		found.largeBytes = d.LargeBytes()
+		found.isFact = snippet.IsFact(d.Metadata)
 		x.docs[id] = found
 	}
 	return found, d, nil

@@ -245,6 +245,11 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 				return nil, err
 			}
 		}
+		if x.understanding.SparesOrdinary() {
+			if candidate.Kind, err = (ranked{x}).Kind(hit); err != nil {
+				return nil, err
+			}
+		}
 		if x.q.RecencyMs > 0 {
 			if candidate.WrittenMs, err = (ranked{x}).Written(hit); err != nil {
 				return nil, err

@@ -92,15 +92,37 @@ func (x *searcher) passageOf(number uint64) ([]uint64, error) {
 	return x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, from, min(from+passageSnippets, d.SnippetCount))
 }
 
+// Kind implements rank.Source.
+func (r ranked) Kind(hit rank.Scored) (rank.Kind, error) {
+	x := r.x
+	d, err := x.documentOf(hit)
+	if err != nil || d.isFact {
+		return rank.Memory, err
+	}
+	content, err := x.content(hit.Number)
+	if err != nil {
+		return 0, err
+	}
+	isTurn, err := x.labels.IsTurn(content, x.unfilteredDocFreq)
+	if err != nil || isTurn {
+		return rank.Memory, err
+	}
+	return x.understanding.KindOf(d.Title, content), nil
+}
+
+// unfilteredDocFreq ignores the search's filter: whether a label names a person doesn't depend on which turns the
+// filter keeps.
+func (x *searcher) unfilteredDocFreq(term string) (int, error) {
+	return x.index.DocFreq(x.ctx, term, nil)
+}
+
 // resolveLabel changes the trait Labelled to ByOther if other snippets with the same label show that the
 // label names a speaker.
 func (x *searcher) resolveLabel(traits rank.Traits, content string) (rank.Traits, error) {
 	if traits&rank.Labelled == 0 || len(x.understanding.Speakers) == 0 {
 		return traits, nil
 	}
-	// Ignore the search's filter: whether a label names a person doesn't depend on which turns the filter keeps.
-	unfiltered := func(term string) (int, error) { return x.index.DocFreq(x.ctx, term, nil) }
-	speaks, err := x.labels.IsSpeaker(x.understanding.Wanted, content, x.counts.Snippets, unfiltered)
+	speaks, err := x.labels.IsSpeaker(x.understanding.Wanted, content, x.counts.Snippets, x.unfilteredDocFreq)
 	if err != nil {
 		return 0, err
 	}

@@ -33,10 +33,10 @@ func (x *searcher) prepareText(words *textindex.Search) error {
 // parse sets the text query, which is the search's text or its correction. It may read the index, which prepare must
 // not do: the index may not match the view yet.
 func (x *searcher) parse(query string) error {
-	if x.q.Syntax == snippet.Plain {
-		x.textQuery = text.ParsePlain(x.index.Analyzer, query)
-	} else {
+	if x.q.ParsesOperators() {
 		x.textQuery = text.Parse(x.index.Analyzer, query)
+	} else {
+		x.textQuery = text.ParsePlain(x.index.Analyzer, query)
 	}
 	x.parsed = query
 	x.queryNames = nil // they depend on parsed

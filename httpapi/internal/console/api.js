@@ -58,14 +58,14 @@
 /**
  * @typedef {{
  *   text?: string, like?: Example, mode?: string, filter?: unknown, owners?: Owner[], now?: string, explain?: boolean,
- *   min_relevance?: number, typos?: boolean, highlight?: boolean, limit: number, offset?: number,
+ *   min_relevance?: number, typos?: boolean, highlight?: boolean, limit: number, offset?: number, syntax?: string,
  * }} SearchRequest
  */
 /** @typedef {{ speakers?: string[], around?: { from: string, to: string } }} Understood */
 /**
  * @typedef {{
  *   hits: Hit[], unembedded: number, took_ms: number, warning?: string, corrections?: { from: string, to: string }[],
- *   understood?: Understood,
+ *   understood?: Understood, required?: string[], excluded?: string[],
  * }} SearchResult
  */
 /**

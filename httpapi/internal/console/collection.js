@@ -54,6 +54,7 @@ export function collectionPage(name, params, tools) {
   let mode = "hybrid";
   let minRelevance = 0;
   let typos = true;
+  let operators = true;
   /** @type {filters.Condition[]} */
   let conditions = [];
   /** The conditions of the last request, as they are in the address. */
@@ -94,6 +95,7 @@ export function collectionPage(name, params, tools) {
     mode = next.get("mode") ?? "hybrid";
     minRelevance = Number(next.get("relevance")) || 0;
     typos = next.get("typos") !== "off";
+    operators = next.get("operators") !== "off";
     conditions = filters.parse(next.get("where"));
     filtering ||= conditions.length > 0;
     void load();
@@ -109,6 +111,7 @@ export function collectionPage(name, params, tools) {
       mode: mode === "hybrid" ? "" : mode,
       relevance: minRelevance || "",
       typos: typos ? "" : "off",
+      operators: operators ? "" : "off",
       where: filters.print(conditions),
     })}`;
 
@@ -121,7 +124,7 @@ export function collectionPage(name, params, tools) {
   /** Searches when the user pauses. All that is typed in one go gets one entry in the history. @param {string} value */
   function typed(value) {
     if (!typing) history.pushState(null, "", location.hash);
-    [text, typing, like, typos] = [value, true, undefined, true];
+    [text, typing, like, typos, operators] = [value, true, undefined, true, true];
     clearTimeout(typingTimer);
     typingTimer = setTimeout(() => {
       history.replaceState(null, "", hash());
@@ -199,6 +202,7 @@ export function collectionPage(name, params, tools) {
   async function findText(signal) {
     const whole = {
       text,
+      syntax: operators ? "operators" : "plain",
       mode: mode === "hybrid" ? undefined : mode,
       typos: typos ? undefined : false,
       highlight: true,
@@ -497,6 +501,7 @@ export function collectionPage(name, params, tools) {
         ),
       ),
       showsRequest && sent && requestAsCode(name, sent, tools),
+      signed(response),
       corrected(response.corrections ?? []),
       response.understood && h("p.corrections", null, understood(response.understood, sent?.now)),
       response.warning && h("p.note", null, response.warning),
@@ -527,6 +532,19 @@ export function collectionPage(name, params, tools) {
       parts.push(`the period ${firstDay} to ${lastDay}`);
     }
     return `Understood ${parts.join(" and ")}.`;
+  }
+
+  /** Shows what + and - have done, because a pasted text may have them by chance. @param {SearchResult} found */
+  function signed({ required = [], excluded = [] }) {
+    if (required.length + excluded.length === 0) return false;
+    const sentence = (/** @type {string} */ verb, /** @type {string[]} */ words) =>
+      words.length > 0 && [verb, words.map((word, i) => [i > 0 && ", ", h("b", null, h("bdi", null, word))]), ". "];
+    const onclick = () => {
+      operators = false;
+      go();
+    };
+    const undo = h("button.link", { type: "button", onclick }, "Search as plain text");
+    return h("p.corrections", null, sentence("Required ", required), sentence("Excluded ", excluded), undo);
   }
 
   /** @param {{ from: string, to: string }[]} corrections */

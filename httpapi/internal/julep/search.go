@@ -105,7 +105,6 @@ func parseSearch(ctx context.Context, body []byte) (*snippet.Search, error) {
 	q, err := query.NewSearch(&wire.SearchInput{
 		Mode:           string(mode),
 		Text:           in.Text,
-		Syntax:         string(snippet.Plain),
 		Vector:         in.Vector,
 		GroupBy:        "document",
 		Limit:          in.Limit,

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/snipdb/snipdb/cluster/fair"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/internal/write"
@@ -105,8 +106,8 @@ type Request struct {
 	Queue func(first *wire.Owner) fair.Owner
 	// RateLimit returns the lowest limit that applies now, in lines per second.
 	RateLimit func() float64
-	// NoEmbedderWarning explains a wait that has ended without vectors, or returns "".
-	NoEmbedderWarning func(ctx context.Context) string
+	// NoEmbedderWarning explains a wait that has ended without vectors, or returns the zero warning.
+	NoEmbedderWarning func(ctx context.Context) apierr.Warning
 }
 
 // Run serves an import to its end, and returns the bytes that its lines had.

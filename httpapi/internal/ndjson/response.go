@@ -167,11 +167,12 @@ func (im *importRun) write(ctx context.Context) error {
 	im.response.begin()
 	last.Done = true
 	im.explainEnd(last)
-	last.Warning = im.Write.CompareVectors(ctx, &im.sample)
+	warning := im.Write.CompareVectors(ctx, &im.sample)
 	if im.Wait && last.Code == "" {
 		_ = flush() // the client needn't send these lines again if it gives up the wait
-		vectors.finish(ctx, last)
+		warning = vectors.finish(ctx, last, warning)
 	}
+	last.Warning, last.WarningCodes = warning.Text, warning.Codes()
 	text, err := jsonbody.Encode(last)
 	if err != nil {
 		return err

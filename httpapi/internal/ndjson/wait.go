@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -40,17 +41,18 @@ func (w *vectorWait) await(ctx context.Context, limit time.Duration) {
 	w.endedEarly = w.endedEarly || w.Write.HasTexts() && !w.Write.AwaitVectors(ctx)
 }
 
-// finish waits for the remaining vectors, and reports the outcome in the import's last line.
-func (w *vectorWait) finish(ctx context.Context, last *wire.ImportResult) {
+// finish waits for the remaining vectors, and reports the outcome in the import's last line. It returns the warning
+// for that line, given the one so far.
+func (w *vectorWait) finish(ctx context.Context, last *wire.ImportResult, warning apierr.Warning) apierr.Warning {
 	w.Permit.leave() // the few permits of its class are free for other imports and exports during the wait
 	// A short import answers within the request's timeout, as a put does. A long one has used that time up.
 	w.await(ctx, max(w.Timeout-time.Since(w.began), w.Timeout/2))
-	last.Warning = cmp.Or(last.Warning, w.Write.Warning)
+	warning = cmp.Or(warning, w.Write.Warning)
 	if !w.endedEarly {
 		last.Status = http.StatusOK
 		last.Index = w.Write.Index
-		return
+		return warning
 	}
 	last.Status = http.StatusAccepted
-	last.Warning = cmp.Or(w.NoEmbedderWarning(ctx), last.Warning)
+	return cmp.Or(w.NoEmbedderWarning(ctx), warning)
 }

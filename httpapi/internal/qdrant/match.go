@@ -283,7 +283,7 @@ var timeLayouts = []string{
 	"2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04",
 }
 
-// parseTime parses a time, which is in UTC unless it has an offset.
+// parseTime parses a time, which is in UTC unless it has an offset. Like Qdrant, it keeps only microseconds.
 func parseTime(v jsontext.Value) (time.Time, bool) {
 	text, _ := textOf(v)
 	if len(text) < len(time.DateOnly) || len(text) > 64 || text[4] != '-' {
@@ -296,7 +296,7 @@ func parseTime(v jsontext.Value) (time.Time, bool) {
 	text = strings.Replace(text, " ", "", 1) // before the offset
 	for _, layout := range timeLayouts {
 		if t, err := time.Parse(layout, text); err == nil {
-			return t, true
+			return t.Truncate(time.Microsecond), true
 		}
 	}
 	return time.Time{}, false

@@ -33,7 +33,9 @@ type searchInput struct {
 	Top       *uint64  `json:"top"` // another name of limit
 	Offset    uint64   `json:"offset"`
 	Threshold *float32 `json:"score_threshold"`
-	Params    struct {
+	// WithPrefetchScores is accepted if it is false, which some clients send with every query.
+	WithPrefetchScores bool `json:"with_prefetch_scores"`
+	Params             struct {
 		Exact bool   `json:"exact"`
 		Rest  others `json:",embed"`
 	} `json:"params"`
@@ -200,6 +202,9 @@ func (in *searchInput) parse(ctx context.Context, coll *snippet.Collection, isQu
 func (in *searchInput) refuseUnserved(q *queryInput) error {
 	if err := in.Rest.refuse(""); err != nil {
 		return err
+	}
+	if in.WithPrefetchScores {
+		return unserved("with_prefetch_scores", features["prefetch"])
 	}
 	if q.unserved != nil {
 		return q.unserved

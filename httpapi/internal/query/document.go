@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
@@ -28,6 +29,8 @@ func NoCollection(name string) error {
 type Lookup struct {
 	// Owner is the owner of the documents. Zero means any owner, or with ids per owner the ownerless document.
 	Owner snippet.Owner
+	// Among, unless it is empty, has the owners of which the documents must have one.
+	Among []snippet.Owner
 	// NowMs is the time against which the expiry of documents is checked.
 	NowMs int64
 	// OwnerFields are the request's fields for Owner, unless they are the usual parameters.
@@ -48,8 +51,9 @@ func (l Lookup) Missing(d *snippet.Document) bool {
 		return true
 	}
 	ofAnotherOwner := !l.Owner.IsZero() && d.Owner != l.Owner
+	ofUnlistedOwner := len(l.Among) > 0 && !slices.Contains(l.Among, d.Owner)
 	// An expired document is stored until the leader removes it.
-	return ofAnotherOwner || d.ExpiredAt(l.NowMs)
+	return ofAnotherOwner || ofUnlistedOwner || d.ExpiredAt(l.NowMs)
 }
 
 // Document returns the document with an id, or an error with wire.CodeNotFound.
@@ -58,9 +62,12 @@ func (l Lookup) Document(v View, coll *snippet.Collection, id string) (*snippet.
 	doc, err := Document(v, coll.ID, key)
 	if err == nil && l.Missing(doc) {
 		hint := ""
-		if coll.IDsPerOwner && key.Owner().IsZero() {
+		switch {
+		case coll.IDsPerOwner && key.Owner().IsZero():
 			hint = "; its ids are per owner, so name the document's owner with " +
 				cmp.Or(l.OwnerFields, "owner_type and owner_id")
+		case len(l.Among) > 0: // the same words whether or not another owner has the document
+			hint = " among the request's owners; name another owner with " + l.OwnerFields
 		}
 		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
 			key, coll.Name, hint)

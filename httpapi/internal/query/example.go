@@ -68,12 +68,14 @@ func (s *Searcher) searchLike(ctx context.Context, r Request, q *snippet.Search)
 	return nil
 }
 
-// findExample returns the document that the request names as its example.
+// findExample returns the document that the request names as its example. Hits and explanations reveal that document's
+// words, so it must be one that the search could find, unless the request names its owner.
 func findExample(v View, coll *snippet.Collection, r Request, q *snippet.Search) (*snippet.Document, error) {
 	if err := snippet.ValidateID("like.id", r.Like.ID); err != nil {
 		return nil, err
 	}
 	owner := r.Scope
+	var among []snippet.Owner
 	switch named := r.Like.Owner; {
 	case named != nil:
 		owner = snippet.Owner{Type: named.Type, ID: named.ID}
@@ -85,8 +87,10 @@ func findExample(v View, coll *snippet.Collection, r Request, q *snippet.Search)
 		}
 	case owner.IsZero() && coll.IDsPerOwner && len(q.Owners) == 1:
 		owner = q.Owners[0]
+	case owner.IsZero():
+		among = q.Owners
 	}
-	return Lookup{Owner: owner, NowMs: q.NowMs, OwnerFields: "like.owner"}.Document(v, coll, r.Like.ID)
+	return Lookup{Owner: owner, Among: among, NowMs: q.NowMs, OwnerFields: "like.owner"}.Document(v, coll, r.Like.ID)
 }
 
 // meanVector returns the mean of the vectors that the snippets have. It returns nil if they have none, or cancel out.

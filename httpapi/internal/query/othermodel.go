@@ -43,12 +43,16 @@ func (s *Searcher) findDespiteModelChange(ctx context.Context, p prepared, mayRe
 	if err != nil || result.Found == nil {
 		return result, withNewDimension(err, p.coll)
 	}
-	result.Found.Warn(p.warning)
+	if p.query.Mode == snippet.ByText {
+		result.Found.Warn(wire.WarningWordsOnly, p.warning)
+	} else { // the collection has no words to fall back on: see searchWordsInstead
+		result.Found.Warn(wire.WarningUnreadableText, p.warning)
+	}
 	if p.ownVector {
-		result.Found.Warn(generationWarning(p.coll, p.query.Vector))
+		result.Found.Warn(wire.WarningModelChanging, generationWarning(p.coll, p.query.Vector))
 	}
 	if embedded {
-		result.Found.Warn(s.Embedders.Warning(ctx, p.coll))
+		result.Found.Warn(wire.WarningModelMismatch, s.Embedders.Warning(ctx, p.coll))
 	}
 	return result, nil
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -76,7 +77,7 @@ func (s *Searcher) rerank(ctx context.Context, r Request, q *snippet.Search, res
 		return
 	}
 	if err := s.reorder(ctx, r, cmp.Or(modelText(q), q.Text), result); err != nil {
-		result.Warn("the hits were not reranked: " + err.Error())
+		result.Warn(wire.WarningRerankFailed, "the hits were not reranked: "+err.Error())
 	}
 	result.Hits = result.Hits[min(q.Offset, len(result.Hits)):min(q.Offset+q.Limit, len(result.Hits))]
 }
@@ -99,7 +100,7 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	hits := result.Hits[:min(RerankDepth, len(result.Hits))]
 	previous, err := s.previousTurns(ctx, r, hits)
 	if err != nil {
-		result.Warn("the reranker got some turns without the one before, which could not be read")
+		result.Warn(wire.WarningRerankFailed, "the reranker got some turns without the one before, which could not be read")
 	}
 	var (
 		ranks    []int

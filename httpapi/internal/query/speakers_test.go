@@ -65,10 +65,10 @@ func TestTheEmbedderGetsNoExcludedWord(t *testing.T) {
 		q    snippet.Search
 		want []string
 	}{
-		{snippet.Search{Text: typed}, []string{"production server"}},
-		{snippet.Search{Text: typed, Syntax: snippet.Plain}, []string{typed}},
-		{snippet.Search{Text: typed, Mode: snippet.ByVector}, []string{typed}},
-		{snippet.Search{Text: "-gunicorn", Mode: snippet.Hybrid}, nil},
+		{snippet.Search{Text: typed, Syntax: snippet.Operators}, []string{"production server"}},
+		{snippet.Search{Text: typed}, []string{typed}},
+		{snippet.Search{Text: typed, Syntax: snippet.Operators, Mode: snippet.ByVector}, []string{typed}},
+		{snippet.Search{Text: "-gunicorn", Syntax: snippet.Operators, Mode: snippet.Hybrid}, nil},
 	} {
 		n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}}
 		s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -61,8 +62,9 @@ func (s *Searcher) findReadable(
 			continue
 		}
 		if len(hits) < found {
-			result.Found.Warn("texts that are mostly unknown tokens for the model were left out, because their " +
-				"vectors are near any query; to replace these: POST …/reembed, or snipctl collection reembed")
+			result.Found.Warn(wire.WarningUnreadableText,
+				"texts that are mostly unknown tokens for the model were left out, because their vectors are near "+
+					"any query; to replace these: POST …/reembed, or snipctl collection reembed")
 		}
 		result.Found.Hits = hits[min(q.Offset, len(hits)):min(end, len(hits))]
 		return result, nil

@@ -11,7 +11,9 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/feed"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -74,7 +76,7 @@ func (o *Operation) dropEmbedded(ctx context.Context) (*feed.Cursor, error) {
 	for ; len(o.texts) > 0; o.texts = o.texts[1:] {
 		embedded, err := o.texts[0].embedded(ctx, v, coll.ID, false)
 		if err == nil && !embedded && warning != "" {
-			o.Warning = cmp.Or(o.Warning, warning)
+			o.Warning = cmp.Or(o.Warning, apierr.Warn(wire.WarningModelChanging, warning))
 			embedded, err = o.texts[0].embedded(ctx, v, coll.ID, true)
 		}
 		switch {

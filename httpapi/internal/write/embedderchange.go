@@ -55,8 +55,8 @@ func (o *Operation) checkEmbedder(ctx context.Context, p *Proposal, put *command
 	}
 	if name := put.GetEmbedder(); coll.Changing() && (name == coll.Next.Embedder || name == coll.Embedder) {
 		if name != coll.Next.Embedder {
-			o.Warning = fmt.Sprintf("the collection goes on changing to the embedder %+q. "+
-				"To keep this one: snipctl collection reembed --cancel", coll.Next.Embedder)
+			o.Warning = apierr.Warn(wire.WarningModelChanging, fmt.Sprintf("the collection goes on changing to the "+
+				"embedder %+q. To keep this one: snipctl collection reembed --cancel", coll.Next.Embedder))
 		}
 		// Drop an inferred dimension, which would be wrong if the change ended before this command is applied.
 		if p.vectors.infersDimension(put) {

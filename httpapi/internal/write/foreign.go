@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -102,7 +104,11 @@ func sampleStored(ctx context.Context, v query.View, coll *snippet.Collection) (
 // CompareVectors embeds the sample's texts with the collection's embedder, if there is one. It returns a warning if the
 // vectors differ from the client's, or can't be compared. Nothing may be added to the sample during the call. The
 // warning contains no counts, so that it is the same for many requests, and clients show it only once.
-func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) (warning string) {
+func (o *Operation) CompareVectors(ctx context.Context, sample *Sample) apierr.Warning {
+	return apierr.Warn(wire.WarningModelMismatch, o.compareVectors(ctx, sample))
+}
+
+func (o *Operation) compareVectors(ctx context.Context, sample *Sample) (warning string) {
 	switch {
 	case o.w.opts.Embedders == nil, sample == nil:
 		return ""

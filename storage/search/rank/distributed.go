@@ -89,6 +89,8 @@ type Candidate struct {
 	WrittenMs int64
 	// Traits other than BeginsNamedSection are set only if the search's Understanding ranks.
 	Traits Traits
+	// Kind is set only if Understanding.SparesOrdinary says so.
+	Kind Kind
 	// LongTurnWords is the snippet's number of words if the snippet is a single, long turn of a conversation, and
 	// otherwise 0. It is set only for a hybrid search with Understand and the relative fusion.
 	LongTurnWords int
@@ -160,10 +162,10 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	}
 	// A warning says that no document has a field of the filter. That holds for the collection only if all shards warn.
 	if warned == len(c.shards) && c.q.Offset == 0 {
-		result.Warning = c.lists[0].Warning
+		result.Warn(snippet.CodeUnknownField, c.lists[0].Warning)
 	}
 	if slices.ContainsFunc(c.lists, func(l *Candidates) bool { return l.Outdated }) {
-		result.Warn(snippet.WarningOutdatedIndex)
+		result.Warn(snippet.CodeIndexOutdated, snippet.WarningOutdatedIndex)
 	}
 	page := hits[min(c.q.Offset, len(hits)):min(end, len(hits))]
 	if result.Hits, err = c.fetch(page); err != nil {
@@ -510,6 +512,8 @@ func (c *coordinator) Places(hits []Scored, _ int) ([]Place, error) {
 func (c *coordinator) Relevance(hit Scored) (float64, error) {
 	return c.hits[hit.Number].Relevance, nil
 }
+
+func (c *coordinator) Kind(hit Scored) (Kind, error) { return c.hits[hit.Number].Kind, nil }
 
 func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Number].Traits, nil }
 

@@ -37,6 +37,8 @@ type Source interface {
 	Created(hit Scored) (int64, error)
 	// Written returns snippet.Document.WrittenMs of a hit's document, or Future.
 	Written(hit Scored) (int64, error)
+	// Kind returns the kind of a hit. It is only called if Understanding.SparesOrdinary says so.
+	Kind(hit Scored) (Kind, error)
 	// LongTurnWords returns Candidate.LongTurnWords of a hit.
 	LongTurnWords(hit Scored) (int, error)
 	// Within returns the hits of Near and of Match, as far as the mode uses them, among the documents that were created

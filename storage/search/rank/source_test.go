@@ -87,6 +87,8 @@ func (s fakeSource) Relevance(hit Scored) (float64, error) {
 	return (VectorRelevance(f.cosine, 0) + VectorRelevance(f.whole, 0)) / 2, nil
 }
 
+func (s fakeSource) Kind(Scored) (Kind, error) { return Memory, nil }
+
 func (s fakeSource) LongTurnWords(hit Scored) (int, error) {
 	words, _ := language.LongTurn([]byte(s[hit.Number].content))
 	return words, nil

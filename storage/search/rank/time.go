@@ -1,6 +1,7 @@
 package rank
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -17,6 +18,11 @@ const (
 	recencyBoost = 3
 	// aroundBoost is larger, because a caller who names a period knows something about the answer.
 	aroundBoost = 10
+	// asideBoost replaces aroundBoost for an Ordinary hit if the period comes from the query's text. When a page of a
+	// handbook was imported says little about its subject, so the date only decides between about equal matches.
+	asideBoost = 1.5
+	// unrelatedRelevance is just above the relevance of unrelated texts, whose cosine is up to about 0.3.
+	unrelatedRelevance = 1.0 / 3
 	// dateFloor is added to the scores that a date of the query boosts. What answers "What did Ana do on 8 May?" may
 	// have nothing but its time in common with the question.
 	dateFloor = 0.02
@@ -57,8 +63,9 @@ func aroundHalfLifeMs(p snippet.Period) int64 {
 	return min(max(*p.Before-*p.Since, minAroundHalfLife.Milliseconds()), maxAroundHalfLife.Milliseconds())
 }
 
-// boost returns the factor for a document with a time of creation and an age.
-func boost(q *snippet.Search, createdMs, ageMs int64) float64 {
+// boost returns the factor for a document with a time of creation and an age. inPeriod is the factor for a
+// document that was created within the search's period.
+func boost(q *snippet.Search, createdMs, ageMs int64, inPeriod float64) float64 {
 	factor := 1.0
 	if q.RecencyMs > 0 {
 		factor += float64((recencyBoost - 1) * decay(ageMs, q.RecencyMs))
@@ -69,7 +76,7 @@ func boost(q *snippet.Search, createdMs, ageMs int64) float64 {
 			sharp := decay(outsideMs(p, createdMs), minAroundHalfLife.Milliseconds())
 			near = float64(sharpShare*sharp) + float64((1-sharpShare)*near)
 		}
-		factor *= 1 + float64((aroundBoost-1)*near)
+		factor *= 1 + float64((inPeriod-1)*near)
 	}
 	return factor
 }
@@ -105,12 +112,9 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 			return nil, err
 		}
 	}
-	boosts, err := r.boosts(hits)
-	if err != nil || len(hits) == 0 {
-		return nil, err
+	if len(hits) == 0 {
+		return nil, nil
 	}
-	// Boosts count relative to the lowest, so a boost that all candidates share changes nothing.
-	least := slices.Min(boosts)
 	closeness := r.closeness(hits)
 	floor, err := r.floor(hits)
 	if err != nil {
@@ -131,13 +135,76 @@ func (r *Ranking) preferTime(c *round, depth int) ([]Scored, error) {
 		}
 		r.explainScale(hits[i].Number, hits[i].Score, score)
 		hits[i].Score = score
-		// Fusion spreads its scores from 0 to 1 even if all candidates match almost equally well. So the boost applies
-		// to the closeness if that is higher.
-		r.boost(&hits[i], snippet.BoostTime, score+float64((boosts[i]/least-1)*(max(score, closeness[i])+floor)))
+	}
+	scores, err := r.boosted(hits, closeness, nil, floor)
+	if err == nil && r.Understanding.SparesOrdinary() {
+		err = r.spareOrdinary(hits, closeness, scores)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for i := range hits {
+		r.boost(&hits[i], snippet.BoostTime, scores[i])
 	}
 	r.scaleToOne(hits)
 	sortHits(hits)
 	return hits, nil
+}
+
+// boosted returns the scores that hits have after their boosts. kinds are as for boosts.
+func (r *Ranking) boosted(hits []Scored, closeness []float64, kinds []Kind, floor float64) ([]float64, error) {
+	boosts, err := r.boosts(hits, kinds)
+	if err != nil {
+		return nil, err
+	}
+	// Boosts count relative to the lowest, so a boost that all candidates share changes nothing.
+	least := slices.Min(boosts)
+	scores := make([]float64, len(hits))
+	for i, hit := range hits {
+		// Fusion spreads its scores from 0 to 1 even if all candidates match almost equally well. So the boost applies
+		// to the closeness if that is higher.
+		scores[i] = hit.Score + float64((boosts[i]/least-1)*(max(hit.Score, closeness[i])+floor))
+	}
+	return scores, nil
+}
+
+// spareOrdinary replaces the boosted scores of the hits that are no Memory, so that they are ordered among themselves
+// with asideBoost. The best of them keeps its score, because yesterday's turns would otherwise bury yesterday's note.
+func (r *Ranking) spareOrdinary(hits []Scored, closeness, scores []float64) (err error) {
+	// If other times have only unrelated hits, there is no answer to bury. Keywords alone can't tell, because an answer
+	// may share a single word with its question.
+	if r.Search.Mode == snippet.Hybrid {
+		if mayBury, err := r.matchesOutsidePeriod(hits, unrelatedRelevance); err != nil || !mayBury {
+			return err
+		}
+	}
+	kinds := make([]Kind, len(hits))
+	for i, hit := range hits {
+		if kinds[i], err = r.Kind(hit); err != nil {
+			return err
+		}
+	}
+	gentle, err := r.boosted(hits, closeness, kinds, dateFloor)
+	if err != nil {
+		return err
+	}
+	var documents []int // indexes in hits
+	for i, kind := range kinds {
+		if kind != Memory && gentle[i] > 0 {
+			documents = append(documents, i)
+		}
+	}
+	if len(documents) == 0 {
+		return nil
+	}
+	best := slices.MaxFunc(documents, func(a, b int) int {
+		return cmp.Or(cmp.Compare(gentle[a], gentle[b]), cmp.Compare(scores[a], scores[b]))
+	})
+	lift := scores[best] / gentle[best]
+	for _, i := range documents {
+		scores[i] = lift * gentle[i]
+	}
+	return nil
 }
 
 // floor returns what is added to the part of a score that the boost multiplies.
@@ -153,24 +220,33 @@ func (r *Ranking) floor(hits []Scored) (float64, error) {
 	}
 	// "Summarize yesterday's conversation" has two content words, and still no topic. That shows in the hits: other
 	// days have only weak ones.
+	hasTopic, err := r.matchesOutsidePeriod(hits, weakRelevance)
+	if err != nil || hasTopic {
+		return dateFloor, err
+	}
+	return noTopicFloor, nil
+}
+
+// matchesOutsidePeriod reports whether a hit from outside the search's period reaches a relevance.
+func (r *Ranking) matchesOutsidePeriod(hits []Scored, least float64) (bool, error) {
 	for _, hit := range hits {
 		createdMs, err := r.Created(hit)
 		if err != nil {
-			return 0, err
+			return false, err
 		}
 		if r.Search.Around.Has(createdMs) {
 			continue
 		}
 		relevance, err := r.Relevance(hit)
-		if err != nil || relevance >= weakRelevance {
-			return dateFloor, err
+		if err != nil || relevance >= least {
+			return true, err
 		}
 	}
-	return noTopicFloor, nil
+	return false, nil
 }
 
-// boosts returns the boost of each hit.
-func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
+// boosts returns the boost of each hit. kinds has the kind of each hit, or is nil to boost all kinds in full.
+func (r *Ranking) boosts(hits []Scored, kinds []Kind) ([]float64, error) {
 	times, err := r.times(hits)
 	if err != nil {
 		return nil, err
@@ -203,7 +279,11 @@ func (r *Ranking) boosts(hits []Scored) ([]float64, error) {
 				createdMs = *r.Search.Around.Since
 			}
 		}
-		boosts[i] = boost(r.Search, createdMs, newest-min(times[i], newest))
+		inPeriod := float64(aroundBoost)
+		if kinds != nil && kinds[i] == Ordinary {
+			inPeriod = asideBoost
+		}
+		boosts[i] = boost(r.Search, createdMs, newest-min(times[i], newest), inPeriod)
 	}
 	return boosts, nil
 }

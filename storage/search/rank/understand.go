@@ -136,6 +136,8 @@ type Understanding struct {
 	question  language.Question
 	// hasSpeaker means that one speaker's turns are preferred, and hasDates that Around comes from the text.
 	hasSpeaker, hasDates bool
+	// sparesOrdinary is the result of SparesOrdinary.
+	sparesOrdinary bool
 	// twoVectors is snippet.Search.HasTwoVectors.
 	twoVectors bool
 }
@@ -176,7 +178,35 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u.Around = period
 	u.hasDates = true
 	u.DateWords = u.question.UseDates(list)
+	u.sparesOrdinary = len(u.Speakers) == 0 && !u.lacksTopic(q)
 	return u, &around
+}
+
+// SparesOrdinary reports whether the query's date may be a mere aside, as in "I joined last week. How do I get a
+// laptop?", so that ordinary documents get only a small boost by it. A date is no aside if the query says little else,
+// or if it asks about a speaker of the searched conversations.
+func (u *Understanding) SparesOrdinary() bool { return u.sparesOrdinary }
+
+// Kind says how much a date in the query says about a hit. Shards exchange these values.
+type Kind uint8
+
+// The kinds.
+const (
+	// Memory is a turn of a conversation, or a remembered fact. People ask for these by their time.
+	Memory Kind = iota
+	// OnTopic is any other snippet that has every word of the query besides the date. An aside would have brought words
+	// of its own, such as "joined", so the date is probably what tells such hits apart.
+	OnTopic
+	// Ordinary is any other snippet.
+	Ordinary
+)
+
+// KindOf returns the kind of a snippet that is no Memory.
+func (u *Understanding) KindOf(title, content string) Kind {
+	if u.question.HasSubject(title, content) {
+		return OnTopic
+	}
+	return Ordinary
 }
 
 // lacksTopic reports whether the text of a search has at most one content word besides its speakers and dates, as

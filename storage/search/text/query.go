@@ -63,15 +63,11 @@ type Clause struct {
 //
 //	word   +required   -excluded   "a phrase"   prefix*
 //
-// Users paste arbitrary text into queries, so a character is an operator only where it can hardly be anything else. A +
-// or - is ordinary text if another sign follows (--amend), or if a number follows (-40, +1) and no word in the query
-// has an operator. A query of several lines has no operators at all. "ls -la" excludes "la", except in texts that
-// contain "-la" literally.
+// People type numbers and commands into snipctl and the console, which ask for operators. So a + or - is ordinary text
+// if another sign follows (--amend), or if a number follows (-40, +1) and no word in the query has an operator. And
+// "ls -la" excludes "la", except in texts that contain "-la" literally.
 func Parse(a *Analyzer, s string) *Query {
 	s = strings.TrimSpace(s)
-	if hasSeveralLines(s) {
-		return ParsePlain(a, s)
-	}
 	p := newParser(a, s)
 	for piece := range pieces(s) {
 		c := Clause{Must: piece.sign == "+", Not: piece.sign == "-"}
@@ -89,7 +85,7 @@ func Parse(a *Analyzer, s string) *Query {
 // requires. Whatever reads a query as a sentence, as a model does, would take an excluded word for its subject.
 func Wanted(query string) string {
 	s := strings.TrimSpace(query)
-	if !strings.ContainsAny(s, "+-") || hasSeveralLines(s) {
+	if !strings.ContainsAny(s, "+-") {
 		return query
 	}
 	var wanted strings.Builder
@@ -110,7 +106,18 @@ func Wanted(query string) string {
 	return strings.TrimSpace(wanted.String() + s[copied:])
 }
 
-func hasSeveralLines(s string) bool { return strings.ContainsAny(s, "\n\r") }
+// Signed returns the words and phrases that a query with operators requires and excludes, as they were typed.
+func Signed(query string) (required, excluded []string) {
+	for piece := range pieces(query) {
+		switch piece.sign {
+		case "+":
+			required = append(required, piece.text)
+		case "-":
+			excluded = append(excluded, piece.text)
+		}
+	}
+	return required, excluded
+}
 
 // piece is a quoted phrase of a query, or else what stands between white space.
 type piece struct {
@@ -186,10 +193,6 @@ func (q *Query) MarkDate(a *Analyzer, words string) {
 func hasOperator(s string, numbers bool) bool {
 	isSign := func(c byte) bool { return c == '+' || c == '-' }
 	if len(s) < 2 || !isSign(s[0]) || isSign(s[1]) {
-		return false
-	}
-	// "ls -a" and "sed -i" name options. As operators, they would exclude most English texts.
-	if s[0] == '-' && stopWords()[Standard][s[1:2]] && strings.TrimRight(firstField(s[2:]), ".,;:!?") == "" {
 		return false
 	}
 	for _, r := range s[1:] {

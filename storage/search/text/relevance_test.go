@@ -119,7 +119,6 @@ func TestQueriesFindTheText(t *testing.T) {
 		{Standard, "a 24 inch monitor", []string{`24" monitor`, `24" or 27" monitor`, `"monitor`, `monitor"`, "“monitor", "'monitor'"}},
 		{Standard, "the quick brown fox", []string{`"brown quick"`, "“quick brown”", "„quick brown“", "«fox»", "qui*", "+fox"}},
 		{Standard, "hello\x00there o\x00ers", []string{"there", `"hello there"`}},
-		{Standard, "Dear John, the crane is late", []string{"the crane\n-John"}},
 	} {
 		for _, query := range test.queries {
 			if len(ranked(t, test.analyzer, query, test.text)) == 0 {

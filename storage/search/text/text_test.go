@@ -42,7 +42,7 @@ func TestQueriesAreParsed(t *testing.T) {
 		{`say "a file" +"b c" -"d e"`, `say "a file" a file +"b c" -"d e"`},
 		{"bufio.Scan* scan*", `"bufio scan"* bufio scan bufioscan scan*`},
 		{"+C# -C++ -.NET", "+c# -c++ -.net"},
-		{"ls -a, sed -i", "ls a -a sed i -i"},
+		{"ls -a, sed -i", "ls ~-a -a sed ~-i -i"},
 		{"+bufio.Scanner", `+"bufio scanner"`},
 		{"C++ - a + b * well-known", "c c++ a b well known wellknown"},
 		{`5" or "6`, "5 or 6"},
@@ -63,8 +63,8 @@ func TestWantedLeavesOutWhatAQueryExcludes(t *testing.T) {
 		"-all":                                "",
 		"+room -7":                            "room",
 		" commit --amend at -40, +1 a-b ":     " commit --amend at -40, +1 a-b ",
-		"what does ls -a do?":                 "what does ls -a do?",
-		"a list:\n-one":                       "a list:\n-one",
+		"what does ls -a do?":                 "what does ls do?",
+		"two lines\n-one":                     "two lines",
 	} {
 		if got := Wanted(query); got != want {
 			t.Errorf("%q wants %q, not %q", query, want, got)

@@ -1066,8 +1066,9 @@ type Response struct {
 	Error *Error `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	// If set, the node has refused the request, because it runs an older release. The text says what it doesn't know.
 	Unsupported   string        `protobuf:"bytes,11,opt,name=unsupported,proto3" json:"unsupported,omitempty"`
-	Corrections   []*Correction `protobuf:"bytes,12,rep,name=corrections,proto3" json:"corrections,omitempty"` // for STEP_SEARCH
-	Understood    *Understood   `protobuf:"bytes,13,opt,name=understood,proto3" json:"understood,omitempty"`   // for STEP_SEARCH
+	Corrections   []*Correction `protobuf:"bytes,12,rep,name=corrections,proto3" json:"corrections,omitempty"`                       // for STEP_SEARCH
+	Understood    *Understood   `protobuf:"bytes,13,opt,name=understood,proto3" json:"understood,omitempty"`                         // for STEP_SEARCH
+	WarningCodes  []string      `protobuf:"bytes,14,rep,name=warning_codes,json=warningCodes,proto3" json:"warning_codes,omitempty"` // for STEP_SEARCH
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1189,6 +1190,13 @@ func (x *Response) GetCorrections() []*Correction {
 func (x *Response) GetUnderstood() *Understood {
 	if x != nil {
 		return x.Understood
+	}
+	return nil
+}
+
+func (x *Response) GetWarningCodes() []string {
+	if x != nil {
+		return x.WarningCodes
 	}
 	return nil
 }
@@ -1502,7 +1510,10 @@ type CandidateList struct {
 	WrittenMs     []int64   `protobuf:"varint,20,rep,packed,name=written_ms,json=writtenMs,proto3" json:"written_ms,omitempty"`
 	LongTurnWords []int64   `protobuf:"varint,21,rep,packed,name=long_turn_words,json=longTurnWords,proto3" json:"long_turn_words,omitempty"` // a node that doesn't send it leaves its long turns unweighted
 	// This has one element for each candidate, or none if all are 0.
-	Traits        []byte `protobuf:"bytes,15,opt,name=traits,proto3" json:"traits,omitempty"`
+	Traits []byte `protobuf:"bytes,15,opt,name=traits,proto3" json:"traits,omitempty"`
+	// The same holds for each candidate's rank.Kind. If a node sends none, a date in the query boosts all its candidates
+	// as much as turns.
+	Kinds         []byte `protobuf:"bytes,22,opt,name=kinds,proto3" json:"kinds,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1631,6 +1642,13 @@ func (x *CandidateList) GetLongTurnWords() []int64 {
 func (x *CandidateList) GetTraits() []byte {
 	if x != nil {
 		return x.Traits
+	}
+	return nil
+}
+
+func (x *CandidateList) GetKinds() []byte {
+	if x != nil {
+		return x.Kinds
 	}
 	return nil
 }
@@ -2278,7 +2296,7 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\bsnippets\x18\x02 \x01(\x03R\bsnippets\"6\n" +
 	"\x06Scored\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
-	"\x05score\x18\x02 \x01(\x01R\x05score\"\xb3\x04\n" +
+	"\x05score\x18\x02 \x01(\x01R\x05score\"\xd8\x04\n" +
 	"\bResponse\x12\x1b\n" +
 	"\tsearch_id\x18\x01 \x01(\x04R\bsearchId\x12:\n" +
 	"\bposition\x18\x02 \x01(\v2\x1e.snipdb.search.v1.ReadPositionR\bposition\x12\x14\n" +
@@ -2299,7 +2317,8 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\vcorrections\x18\f \x03(\v2\x1c.snipdb.search.v1.CorrectionR\vcorrections\x12<\n" +
 	"\n" +
 	"understood\x18\r \x01(\v2\x1c.snipdb.search.v1.UnderstoodR\n" +
-	"understood\"\xf1\x01\n" +
+	"understood\x12#\n" +
+	"\rwarning_codes\x18\x0e \x03(\tR\fwarningCodes\"\xf1\x01\n" +
 	"\n" +
 	"Understood\x12\x1a\n" +
 	"\bspeakers\x18\x01 \x03(\fR\bspeakers\x12#\n" +
@@ -2333,7 +2352,7 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
 	"\boutdated\x18\t \x01(\bR\boutdated\x125\n" +
 	"\x05whole\x18\n" +
-	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\xaf\x03\n" +
+	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\xc5\x03\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -2354,7 +2373,8 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\n" +
 	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12&\n" +
 	"\x0flong_turn_words\x18\x15 \x03(\x03R\rlongTurnWords\x12\x16\n" +
-	"\x06traits\x18\x0f \x01(\fR\x06traits\"\xfa\a\n" +
+	"\x06traits\x18\x0f \x01(\fR\x06traits\x12\x14\n" +
+	"\x05kinds\x18\x16 \x01(\fR\x05kinds\"\xfa\a\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +

@@ -357,8 +357,11 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 		response.Candidates.Near[0].LongTurnWords = 300
 		m := responseToProto(response)
 		m.Candidates.Near.ProtoReflect().Clear(columns.Get(i))
-		if columns.Get(i).Name() == "traits" { // it may be absent, but has no other length than the others
+		switch columns.Get(i).Name() { // these may be absent, but have no other length than the others
+		case "traits":
 			m.Candidates.Near.Traits = make([]byte, len(m.Candidates.Near.Present)+1)
+		case "kinds":
+			m.Candidates.Near.Kinds = make([]byte, len(m.Candidates.Near.Present)+1)
 		}
 		body, err := proto.Marshal(m)
 		must(t, err)

@@ -240,7 +240,7 @@ func (r *growthRun) calls() []growthCall {
 			return wire.SearchInput{Text: words(doc, 3, 6)}
 		})},
 		{"search for a phrase of common words", search(func(doc int) wire.SearchInput {
-			return wire.SearchInput{Text: `"` + words(doc, 3, 5) + `"`}
+			return wire.SearchInput{Text: `"` + words(doc, 3, 5) + `"`, Syntax: "operators"}
 		})},
 		{"search for 3 common words and by vector", search(func(doc int) wire.SearchInput {
 			return wire.SearchInput{Text: words(doc, 3, 6), Vector: r.vector(doc)}

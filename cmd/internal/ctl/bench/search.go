@@ -217,7 +217,7 @@ func (s SearchTexts) Run(ctx context.Context, env *Env) (*SearchResult, error) {
 		summary := SearchSummary{After: "import", What: kind.name, Snippets: int64(len(s.Texts))}
 		r.repeat(ctx, summary, func(n int64) wire.SearchInput {
 			words := queries[int(n)%len(queries)]
-			return wire.SearchInput{Text: kind.operator + strings.Join(words, " "+kind.operator)}
+			return wire.SearchInput{Text: kind.operator + strings.Join(words, " "+kind.operator), Syntax: "operators"}
 		}, func(found *wire.SearchResult) {
 			if len(found.Hits) == 0 {
 				r.failures.add(kind.name, fmt.Errorf("%w: nothing was found, and the words are those of a text", errWrong))

@@ -10,6 +10,7 @@ import (
 	"html"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ collection has an embedder, TEXT also searches by meaning.
   snipctl search notes raft log                    # any word; more words rank higher
   snipctl search notes '+raft -paxos "log index"'  # required, excluded, a phrase
   snipctl search notes 'repl*'                     # a prefix
+  snipctl search notes --syntax plain 'rm -rf'     # no operators
   snipctl search notes --like raft.md              # what is similar to a document
   snipctl search notes raft --explain              # why each hit has its place
   snipctl search notes holiday --around 2026-03    # prefer what was created then
@@ -72,6 +74,7 @@ it may be unrelated, or the answer in other words.`,
 	f.Var(timeFlag{&in.UpdatedSince}, "updated-since", "only documents changed at or after this time")
 	f.Var(timeFlag{&in.UpdatedBefore}, "updated-before", "only documents changed before this time")
 	f.StringVar(&in.Mode, "mode", "", "text, vector or hybrid (default: depends on the input)")
+	f.StringVar(&in.Syntax, "syntax", "operators", `operators, or plain to take +, -, * and " as ordinary text`)
 	f.IntVar(&limit, "limit", 10, "number of hits")
 	f.IntVar(&in.Offset, "offset", 0, "skip this many hits")
 	f.StringVar(&in.GroupBy, "group-by", "", "set to \"document\" for at most one hit per document")
@@ -163,7 +166,7 @@ type exampleFlags struct {
 
 func (e *exampleFlags) add(f *pflag.FlagSet) {
 	f.StringVar(&e.id, "like", "", "search for what is similar to the document with this id, and leave it out")
-	f.Var(&e.owner, "like-owner", "with --like: that document's owner, if ids are per owner (default: the only --owner)")
+	f.Var(&e.owner, "like-owner", "with --like: that document's owner (default: it must be the search's --owner)")
 	f.IntVar(&e.index, "like-index", 0, "with --like: take only this snippet as the example")
 }
 
@@ -383,6 +386,16 @@ func hitTable(p *display.Printer, hits []wire.Hit, withOwners bool) error {
 
 // printSearchNotes says what the search has made of the query, and what it may have missed.
 func printSearchNotes(p *display.Printer, found *wire.SearchResult, userTime time.Time) {
+	var signed []string
+	if len(found.Required) > 0 {
+		signed = append(signed, "required "+quoteAll(found.Required))
+	}
+	if len(found.Excluded) > 0 {
+		signed = append(signed, "excluded "+quoteAll(found.Excluded))
+	}
+	if signed != nil {
+		fmt.Fprintf(p.Stderr, "%s; --syntax plain searches without operators\n", strings.Join(signed, " and "))
+	}
 	for _, c := range found.Corrections {
 		fmt.Fprintf(p.Stderr, "searched for %q instead of %q; --typos=false searches as typed\n", c.To, c.From)
 	}
@@ -399,6 +412,14 @@ func printSearchNotes(p *display.Printer, found *wire.SearchResult, userTime tim
 	if !found.Exact && len(found.MissingShards) == 0 {
 		fmt.Fprintln(p.Stderr, "the search was approximate: better hits may be missing; --exact misses none")
 	}
+}
+
+func quoteAll(words []string) string {
+	quoted := make([]string, len(words))
+	for i, word := range words {
+		quoted[i] = strconv.Quote(word)
+	}
+	return strings.Join(quoted, ", ")
 }
 
 // textBeginning returns as much of a text as the table shows.

@@ -26,6 +26,7 @@ func searchable(t *testing.T, hits ...wire.Hit) (url string, request *string) {
 		body, _ := io.ReadAll(r.Body)
 		*request = r.Method + " " + r.URL.String() + " " + string(body)
 		return wire.SearchResult{Hits: hits, Exact: true, Unembedded: 3, Warning: "the model is away",
+			Required: []string{"raft"}, Excluded: []string{"paxos", "log index"},
 			Corrections: []wire.Correction{{From: "teh", To: "the"}}, Understood: &wire.Understood{
 				Speakers: []string{"Ana"},
 				Around:   &wire.Period{From: &wire.Time{Time: time.Unix(0, 0)}, To: &wire.Time{Time: time.Unix(2*86400, 0)}},
@@ -71,15 +72,17 @@ func TestSearchRequests(t *testing.T) {
 			`{"text":"x","owners":[{"type":"agent","id":"a,1"},{"type":"user","id":"u/2"}],"filter":{"lang":"en"},"limit":5,"offset":2,"group_by":"document","highlight":true}`},
 	} {
 		got := snipctl(t, url, "", append([]string{"search", "notes"}, c.args...)...)
-		if want := "POST /v1/collections/notes/search?consistency=linearizable " + c.want; got.Code != cli.ExitOK ||
-			*body != want {
-			t.Errorf("%q: %+v\nsent %s\nwant %s", c.args, got, *body, want)
+		want := "POST /v1/collections/notes/search?consistency=linearizable " + c.want
+		others := strings.Replace(*body, `"syntax":"operators",`, "", 1)
+		if got.Code != cli.ExitOK || others == *body || others != want {
+			t.Errorf("%q: %+v\nsent %s\nwant operators and %s", c.args, got, *body, want)
 		}
 	}
-	got := snipctl(t, url, "[3]", "search", "notes", "--vector-file", "-", "--consistency", "local")
-	if got.Code != cli.ExitOK || !strings.Contains(*body, `"AABAQA=="`) ||
+	got := snipctl(t, url, "[3]", "search", "notes", "--vector-file", "-", "--syntax", "plain")
+	if got.Code != cli.ExitOK || !strings.Contains(*body, `"AABAQA=="`) || !strings.Contains(*body, `"plain"`) ||
 		!strings.Contains(got.ErrOut,
-			"no hits\nsearched for \"the\" instead of \"teh\"; --typos=false searches as typed\n"+
+			"no hits\n"+`required "raft" and excluded "paxos", "log index"; --syntax plain searches without operators`+
+				"\nsearched for \"the\" instead of \"teh\"; --typos=false searches as typed\n"+
 				"understood the speaker \"Ana\" and the period 1970-01-01..1970-01-02; "+
 				"--understand=false searches without\n"+
 				"warning: the model is away\n3 snippets have no vector") {

@@ -48,6 +48,15 @@ func (s subject) wordsIn(content string) (n int) {
 	return n
 }
 
+// HasSubject reports whether a snippet or its title has every word of the query's subject.
+func (q *Question) HasSubject(title, content string) bool {
+	missing := slices.Clone(q.subject)
+	for word := range speaker.Tokens(title + "\n" + content) {
+		missing = slices.DeleteFunc(missing, func(other string) bool { return strings.EqualFold(stem(word), other) })
+	}
+	return len(missing) == 0
+}
+
 // statementIn decides which of the traits Statement and ToSpeaker a turn has. name is the preferred speaker, and the
 // turn is by somebody else. It examines the sentence that has the most words of the subject, or the first such sentence
 // in a tie. inEnglish means that the query is English.

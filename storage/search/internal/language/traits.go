@@ -70,7 +70,31 @@ func (q *Question) StatementOf(content string) Traits {
 }
 
 // Labels caches, for one search, which labels are speakers. The zero value is ready to use.
-type Labels struct{ speaks map[string]bool }
+type Labels struct{ speaks, recurs map[string]bool }
+
+// IsTurn reports whether a snippet is part of a conversation. A role as its label proves that. Any other label must
+// begin further snippets too, which a speaker's name does, and the heading in "Badges: you keep yours" doesn't.
+func (l *Labels) IsTurn(content string, docFreq DocFreq) (bool, error) {
+	turn, hasLabel := speaker.Cut(content)
+	if !hasLabel || turn.IsQA() {
+		return false, nil
+	}
+	if turn.HasRole() {
+		return true, nil
+	}
+	if recurs, known := l.recurs[turn.Label]; known {
+		return recurs, nil
+	}
+	recurs, err := speaker.Recurs(turn.Label, docFreq)
+	if err != nil {
+		return false, err
+	}
+	if l.recurs == nil {
+		l.recurs = map[string]bool{}
+	}
+	l.recurs[turn.Label] = recurs
+	return recurs, nil
+}
 
 // IsSpeaker reports whether the label of a snippet with the trait Labelled names a speaker, judging by the other
 // snippets with that label. It is always false for English, where TraitsOf has already recognized turns by their

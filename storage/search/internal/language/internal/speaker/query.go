@@ -122,6 +122,15 @@ func Speaks(label string, snippets int64, docFreq func(term string) (int, error)
 	return false, nil
 }
 
+// Recurs reports whether the first word of a label is in the labels of several snippets.
+func Recurs(label string, docFreq func(term string) (int, error)) (bool, error) {
+	for _, word := range Words(label) {
+		snippets, err := docFreq(turnsTerm(word))
+		return snippets > 1, err
+	}
+	return false, nil
+}
+
 // Named returns the speakers that a query names, spelled as in the query but without case endings. rest is the query
 // without these names. counts comes from Count and CountExchanges, and snippets is the number of searched snippets.
 func Named(query string, counts map[string]int, snippets int64) (speakers []string, rest string) {
