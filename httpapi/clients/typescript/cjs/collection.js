@@ -342,9 +342,11 @@ class Collection {
         };
         const reply = await this.#scope.call({ method: "POST", path: "/search", body, consistency, ...call });
         const { hits, exact = true, warning, warning_codes: warningCodes = [], unembedded = 0 } = reply.body;
-        const { corrections = [], missing_shards: missingShards = [] } = reply.body;
+        const { required = [], excluded = [], corrections = [], missing_shards: missingShards = [] } = reply.body;
         const understood = (0, conditions_js_1.understoodOf)(reply.body.understood);
-        const about = Object.entries({ exact, warning, warningCodes, unembedded, corrections, understood, missingShards });
+        const about = Object.entries({
+            exact, warning, warningCodes, unembedded, required, excluded, corrections, understood, missingShards,
+        });
         const found = hits.map(documents_js_1.fromJSON);
         if (neighbors)
             completeNeighbors(found);

@@ -488,6 +488,10 @@ export interface Hits<Meta extends object = Record<string, unknown>> extends Arr
   warning?: string;
   /** The codes of what `warning` says, such as `words_only`. Unlike the text, they never change. Always set. */
   warningCodes?: string[];
+  /** The words and phrases with the operator `+`. Always set. */
+  required?: string[];
+  /** The words and phrases with the operator `-`. Always set. */
+  excluded?: string[];
   /** How many of the searched snippets have no vector, so that a search by meaning misses them. Always set. */
   unembedded?: number;
   /** The words of the query that no text has, and those that were searched instead. */

@@ -182,6 +182,9 @@ class Hits(list[Hit]):
     """Why only words were searched, or that no document has a field of the filter."""
     warning_codes: Sequence[str] = ()
     """The codes of what `warning` says, such as "words_only". Branch on these, because the text may change."""
+    required: Sequence[str] = ()
+    excluded: Sequence[str] = ()
+    """These two have the words and phrases with the operators + and -."""
     exact: bool = True
     """No better hit was missed."""
     unembedded: int = 0
@@ -553,6 +556,8 @@ def neighbors_of(raw: Mapping[str, Any], side: Literal["before", "after"]) -> li
 def hits(raw: Mapping[str, Any]) -> Hits:
     found = Hits(map(hit, raw["hits"]))
     found.exact = raw.get("exact", True)
+    found.required = raw.get("required", [])
+    found.excluded = raw.get("excluded", [])
     found.missing_shards = raw.get("missing_shards", [])
     add_notes(found, raw)
     return found
