@@ -31,10 +31,13 @@ func (p *Pool) timeoutError(worked time.Duration) error {
 	return &InputError{Reason: fmt.Sprintf("parsing it takes longer than %v", p.options.Timeout), Limit: true}
 }
 
+// shortages are the errors of a machine that has no room for a temporary file, or for another process.
+var shortages = []syscall.Errno{syscall.ENOSPC, syscall.EDQUOT, syscall.ENFILE, syscall.EAGAIN}
+
 // outOfMemory has the words with which Go's runtime, also with the race detector, and the C library report a failed
 // allocation.
 var outOfMemory = []string{
-	"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed",
+	"out of memory", "cannot allocate memory", "pthread_create failed",
 	"address space collisions", "failed to allocate",
 }
 
@@ -44,6 +47,9 @@ const sentByAProcess = " sigcode=0"
 // crash returns the error for a child that has ended early, after end has returned.
 func (c *child) crash(j job) error {
 	stderr := string(c.stderr)
+	if strings.Contains(stderr, "stack overflow") { // this limit doesn't depend on the node's free memory
+		return &InputError{Reason: fmt.Sprintf("parsing it takes more than %d MiB of stack", maxStack>>20), Limit: true}
+	}
 	for _, words := range outOfMemory {
 		if strings.Contains(stderr, words) {
 			return &MemoryError{Free: j.Memory}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"runtime/debug"
+	"slices"
+	"syscall"
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files"
@@ -42,6 +44,7 @@ type message struct {
 	Notes    []string
 	Snippets []string
 	Problem  string
+	Shortage syscall.Errno
 	// Limit is set if the problem is that the documents exceed MaxResult.
 	Limit bool
 }
@@ -106,6 +109,9 @@ func serve(stdin io.Reader, stdout io.Writer, parse parseFunc) error {
 
 // failure returns the last message of a job that has failed.
 func failure(err error) message {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok && slices.Contains(shortages, errno) {
+		return message{Shortage: errno}
+	}
 	return message{Problem: forAPI.Replace(err.Error()), Limit: errors.Is(err, files.ErrResultTooLarge)}
 }
 

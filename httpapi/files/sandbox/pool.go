@@ -233,6 +233,8 @@ func (p *Pool) runChild(
 		c.end()
 	}
 	switch {
+	case err == nil && last.Shortage != 0:
+		return message{}, fmt.Errorf("%w: %w", ErrInterrupted, last.Shortage)
 	case err == nil && last.Problem != "":
 		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
 	case !errors.Is(err, errChildLost):

@@ -66,6 +66,10 @@ func misbehave(j job, data []byte, send func(Item) error) (message, error) {
 	case "signal":
 		_ = syscall.Kill(os.Getpid(), syscall.Signal(data[0]))
 		time.Sleep(time.Hour)
+	case "full disk":
+		return message{}, &os.PathError{Op: "write", Path: j.Temp, Err: syscall.ENOSPC}
+	case "no more processes":
+		return message{}, &os.PathError{Op: "fork/exec", Path: "pdftotext", Err: syscall.EAGAIN}
 	case "long message":
 		return message{Problem: strings.Repeat("x", maxMessage)}, nil
 	case "endless":
@@ -142,7 +146,6 @@ func TestFaultsStayInTheChild(t *testing.T) {
 	for name, want := range map[string]string{
 		"one large allocation": "more than 512 MiB",
 		"many allocations":     "more than 512 MiB",
-		"recursion":            "more than 512 MiB",
 		"panic":                "crashed",
 		"long message":         "crashed",
 	} {
@@ -201,6 +204,24 @@ func TestAFileIsNotBlamedForASignal(t *testing.T) {
 		if err == nil || errors.Is(err, ErrInterrupted) != interrupts {
 			t.Errorf("pdftotext dies of %s: %v", signal, err)
 		}
+	}
+}
+
+func TestAFileIsNotBlamedForAShortageOfTheMachine(t *testing.T) {
+	pool := testPool(t, Options{})
+	for _, fault := range []string{"full disk", "no more processes"} {
+		if _, err := runJob(t, pool, "", fault); !errors.Is(err, ErrInterrupted) {
+			t.Errorf("%s: %v", fault, err)
+		}
+	}
+}
+
+//test:long
+func TestAFileIsBlamedForAStackOverflowOnABusyNodeToo(t *testing.T) {
+	pool := testPool(t, Options{Memory: func() int64 { return 512 << 20 }, AmpleMemory: MaxMemory})
+	_, err := runJob(t, pool, "", "recursion")
+	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit {
+		t.Errorf("got %v", err)
 	}
 }
 
