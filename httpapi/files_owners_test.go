@@ -196,8 +196,8 @@ func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
 	}
 }
 
-// Up to 307f70b, an upload without sync wrote no mark. A sync can tell such rows from an owner's own file of the same
-// name only if they were written in a batch for several owners.
+// Up to format level 12, an upload without sync wrote no mark. A sync can tell such rows from an owner's own file of
+// the same name only if they were written in a batch for several owners.
 //
 //test:long
 func TestSyncAfterAnUploadWithoutSync(t *testing.T) {

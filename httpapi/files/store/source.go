@@ -72,7 +72,7 @@ func (s *Source) IsFile(from *Origin, file string) bool {
 	if from.Folder == "" || s.Name == "" || s.Is(from.Folder) {
 		return from.File == file || from.File == s.Options.Prefix+file && from.Folder == "" // see UploadField
 	}
-	// A file is in each folder above it. 307f70b recorded the path of a single file in place of its folder's.
+	// A file is in each folder above it. Format level 12 recorded a single file's path in place of its folder's.
 	location := path.Join(s.Name, file)
 	return path.Join(from.Folder, from.File) == location || from.Folder == location
 }

@@ -20,7 +20,7 @@ import (
 //   - Or it records none, but was written in one batch with a row that the file still has, and that batch wrote
 //     for several owners, which an owner's token can't do. A shared row alone proves nothing, because the numbered rows
 //     of any two files with one name have the same ids. This is for the rows of uploads without the mark, and of
-//     5a00bf7, which records no uploader.
+//     format level 7, which records no uploader.
 //
 // The uploader's own documents count as rows of this file, unless they record somebody else.
 

@@ -122,8 +122,8 @@ func (u *upload) mark(docs []*files.Document, added map[*files.Document]map[stri
 		if !u.file.Sync || u.file.Source != "" {
 			continue
 		}
-		// The next version may reach a node of 307f70b. A row of an export may bring the uploader of another file
-		// along, which must not stay.
+		// The next version may reach a node of format level 12. A row of an export may bring the uploader of another
+		// file along, which must not stay.
 		hasUploader := bytes.Contains(doc.First.Metadata, []byte(`"`+store.UploaderField+`":`))
 		if u.namesOtherOwner(doc) || hasUploader {
 			files.SetMetadata(&doc.First, store.UploaderField, u.uploaderName())

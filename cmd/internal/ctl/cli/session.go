@@ -103,7 +103,6 @@ func (s *Session) Client() (*client.Client, error) {
 
 // ClientOptions returns the options that the shared flags give every client.
 func (s *Session) ClientOptions() client.Options {
-	// By the second product, a node knows that this snipctl understands an incomplete response.
 	agent := "snipctl/" + s.Version + " snipdb-go/0.3"
 	return client.Options{
 		Token: s.Token, CertsDir: s.CertsDir, Timeout: s.Timeout, UserAgent: agent, OnWarning: s.Warn,

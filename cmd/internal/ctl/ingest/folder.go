@@ -117,7 +117,7 @@ func (s *folderSync) holdBack(ctx context.Context) error {
 		s.keep(len(s.byFile[file]), why)
 		s.setAside(s.byFile[file])
 	}
-	// 307f70b has stored another folder at this path beside the first, whose files had the same names.
+	// Format level 12 has stored another folder at this path beside the first, whose files had the same names.
 	for key, doc := range s.own {
 		if doc.Held != "" && s.own[s.options.Key(s.otherID(snippet.DocumentID(key)), doc.owner)] != nil {
 			s.keep(1, "documents of an earlier folder at this path stay")

@@ -61,7 +61,7 @@ func (j *Job) newPlacer(ctx context.Context, o files.Options, sync bool) (*place
 		p.folder = filepath.Dir(named)
 	}
 	here, _ := os.Stat(p.folder) // after an error, SameFile is false
-	// 307f70b recorded the path of a single file in place of its folder's.
+	// Format level 12 recorded the path of a single file in place of its folder's.
 	aliases := map[string]bool{validPath(p.folder): true, validPath(named): true}
 	isAlias := func(name string) bool {
 		if _, known := aliases[name]; !known { // a link or a bind mount gives a folder two paths

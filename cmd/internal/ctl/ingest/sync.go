@@ -302,7 +302,7 @@ func (s *folderSync) otherID(id string) string { return files.FitID(id + "~" + s
 func (s *folderSync) sourceID() string { return s.source.FileOrigin("").Source }
 
 // isEarlierImport reports whether a stored document without an origin came from the same file as an item with its id.
-// Up to 307f70b, imports of single files left no origin.
+// Up to format level 12, imports of single files left no origin.
 func (s *folderSync) isEarlierImport(doc *wire.Document, item *files.Item) bool {
 	const enough = 100 // bytes of the first snippet
 	var stored, read struct{ Path string }

@@ -94,7 +94,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		wantText(f.T, f.Run("0 0 0 0", "--sync"), "2 documents are held back")
 	})
 
-	run("what 307f70b has held back stays", func(f *foldertest.Folder) {
+	run("what format level 12 has held back stays", func(f *foldertest.Folder) {
 		f.Notes("%d.md", 3)
 		f.Succeed("3 0 0 0")
 		f.Patch("0.md", `{"_import":{"held":"/"}}`)
