@@ -144,8 +144,7 @@ func (c *call) file() (write.File, error) {
 }
 
 // prefersStrictHandling reports whether the request has "Prefer: handling=strict" (RFC 7240), which cancels
-// force_owner. The clients send both, because a node of format level 12 ignores the header, and without force_owner it
-// would store a document under the owner that the file names.
+// force_owner. The clients of the last release send both with every upload for one owner.
 func (c *call) prefersStrictHandling() bool {
 	for preference := range strings.SplitSeq(c.headers("Prefer"), ",") {
 		preference, _, _ = strings.Cut(preference, ";") // its parameters

@@ -127,7 +127,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/collections/c/reembed {"embedder":"e"}`, true, func() (Meta, error) {
 			return metaOnly(cl.Reembed(ctx, "c", wire.ReembedInput{Embedder: new("e")}))
 		}},
-		{`POST /v1/collections/c/files?force_owner=true&name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
+		{`POST /v1/collections/c/files?name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
 			owner := &wire.Owner{Type: "agent", ID: "a1"}
 			return metaOnly(cl.ImportFile(ctx, "c", File{Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"}}))
 		}},

@@ -33,6 +33,8 @@ type Document struct {
 	Exported bool
 	Path     string
 	Lines    []int
+	// HasNoText is set for a record that has failed with ErrNoText.
+	HasNoText bool
 }
 
 // Whole returns the document with all of its snippets.

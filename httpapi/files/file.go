@@ -43,6 +43,8 @@ type Failure struct {
 	Number int    `json:"number"`
 	ID     string `json:"id,omitempty"`
 	Detail string `json:"detail"`
+	// HasNoText is set for ErrNoText.
+	HasNoText bool `json:"-"`
 }
 
 // Omission counts the parts of one kind that were left out: 3 "pictures".
@@ -85,14 +87,15 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		switch {
 		case errors.As(item.Err, &stopped):
 			return nil, stopped.error
-		case errors.Is(item.Err, ErrIDCollision), errors.Is(item.Err, ErrOtherOwner), errors.Is(item.Err, ErrNoMetric):
+		case RefusesFile(item.Err):
 			return nil, item.Err
 		case errors.Is(item.Err, ErrSkip):
 			f.remarks.LeaveOut("records without a text", 1)
 		case item.Err != nil && len(result.Failures) == maxFailures:
 			f.remarks.LeaveOut("further records that can't be read", 1)
 		case item.Err != nil:
-			result.Failures = append(result.Failures, Failure{item.Number, item.Doc.ID, item.Err.Error()})
+			failure := Failure{item.Number, item.Doc.ID, item.Err.Error(), errors.Is(item.Err, ErrNoText)}
+			result.Failures = append(result.Failures, failure)
 		default:
 			held += item.Size()
 			if held > maxBytes {

@@ -30,7 +30,7 @@ type kind struct {
 	whole bool
 	// zipped means that a file is a zip archive.
 	zipped bool
-	// version is part of Item.Hash. Increase it only if the stored documents of unchanged files must be replaced.
+	// version is part of VersionOf. Increase it only if the stored documents of unchanged files must be replaced.
 	version int
 }
 

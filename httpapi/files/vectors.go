@@ -220,7 +220,7 @@ func (in *input) whyNoVectors(dimension int, named bool) string {
 	case in.Dimension != 0 && in.Dimension != dimension:
 		return fmt.Sprintf("they have %d dimensions, and the collection has %d; %s",
 			dimension, in.Dimension, keepVectorsAdvice)
-	case in.embedded && !named:
+	case in.IsEmbedded && !named:
 		return "it has done so for this file before; name the field with --vector to store them instead"
 	}
 	return ""

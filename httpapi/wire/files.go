@@ -6,7 +6,7 @@ const HeaderFolder = "X-Snipdb-Folder"
 
 // FileResult is the response of POST …/files. At least one document was stored. Check Failed for the others.
 type FileResult struct {
-	// Documents is how many documents were stored.
+	// Documents is how many documents of the file are stored now. The unchanged ones among them were not written again.
 	Documents int `json:"documents"`
 	// Snippets is how many snippets these documents have.
 	Snippets int `json:"snippets"`
@@ -18,8 +18,8 @@ type FileResult struct {
 	Failed int `json:"failed"`
 	// Failures are the first 100 of them.
 	Failures []FileFailure `json:"failures,omitempty"`
-	// Replaced: the file has replaced another text that was stored under its name, or under the id of one of its first
-	// 250 records. That was an earlier version, or a different file. A replay doesn't report it.
+	// Replaced: the file has replaced another text that was stored under its name, or under the id of one of its
+	// records. That was an earlier version, or a different file. A replay doesn't report it.
 	Replaced bool `json:"replaced,omitempty"`
 	// Stale is how many documents of an earlier file with this name are left, which this file doesn't have.
 	Stale int `json:"stale,omitempty"`
@@ -57,6 +57,9 @@ type SyncInput struct {
 	Failed []string `json:"failed,omitempty"`
 	// Delete deletes the documents of the missing files. Without it, nothing is changed.
 	Delete bool `json:"delete,omitempty"`
+	// MissingRevisions is that of the response before the uploads. With it, Delete keeps each file that another sync has
+	// stored since.
+	MissingRevisions map[string]uint64 `json:"missing_revisions,omitempty"`
 	// Force holds nothing back.
 	Force bool `json:"force,omitempty"`
 }
@@ -68,14 +71,18 @@ type SyncFile struct {
 	SHA256 string `json:"sha256,omitempty"`
 }
 
-// SyncResult is the response of POST …/sync. A file that is neither in Send nor in Unknown is unchanged.
+// SyncResult is the response of POST …/sync. A file that isn't in Send, Unknown or Postponed is unchanged.
 type SyncResult struct {
-	// Send are the files to upload.
+	// Send are the files to upload, in this order.
 	Send []FileToSend `json:"send"`
 	// Unknown are the files whose names show no format that a node reads.
 	Unknown []string `json:"unknown"`
+	// Postponed are the files not to upload yet, because all stored ones are missing and Force isn't set.
+	Postponed []string `json:"postponed,omitempty"`
 	// Missing are the files whose documents Delete deletes.
 	Missing []string `json:"missing"`
+	// MissingRevisions has the highest revision of each of them. Send it back with Delete.
+	MissingRevisions map[string]uint64 `json:"missing_revisions,omitempty"`
 	// Deleted is how many documents were deleted.
 	Deleted int `json:"deleted"`
 	// HeldBack is how many documents of other missing files only Force deletes.
@@ -87,6 +94,6 @@ type SyncResult struct {
 // FileToSend is a file that is new, has changed, or isn't stored in full.
 type FileToSend struct {
 	Path string `json:"path"`
-	// TakesOver is for the upload's parameter of that name. It lets a renamed table keep the ids of its rows.
+	// TakesOver is for the upload's parameter of that name. It lets a renamed file keep its ids and added metadata.
 	TakesOver string `json:"takes_over,omitempty"`
 }

@@ -124,7 +124,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 		return message{}, err
 	}
 	for _, f := range file.Failures {
-		failed := files.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}}
+		failed := files.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}, HasNoText: f.HasNoText}
 		if err := send(Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder)}); err != nil {
 			return message{}, err
 		}

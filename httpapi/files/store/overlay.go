@@ -7,7 +7,6 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -22,14 +21,14 @@ func NewOverlay(fields map[string]json.RawMessage) Overlay {
 	return Overlay{fields, newPathTrie(maps.Keys(fields))}
 }
 
-// Apply gives a document the overlay's fields.
-func (o Overlay) Apply(doc *wire.DocumentInput) {
+// Apply returns a document's metadata with the overlay's fields.
+func (o Overlay) Apply(metadata json.RawMessage) json.RawMessage {
 	if len(o.fields) == 0 {
-		return
+		return metadata
 	}
 	var own map[string]json.RawMessage
-	if len(doc.Metadata) > 0 && json.Unmarshal(doc.Metadata, &own) != nil {
-		return // the metadata isn't an object, so the document is refused
+	if len(metadata) > 0 && json.Unmarshal(metadata, &own) != nil {
+		return metadata // the metadata isn't an object, so the document is refused
 	}
 	merged := map[string]json.RawMessage{}
 	maps.Copy(merged, own)
@@ -39,7 +38,7 @@ func (o Overlay) Apply(doc *wire.DocumentInput) {
 	if format := fileFormat(own); snippet.HasPaging(format) && fileFormat(merged) != format {
 		merged[snippet.FileFormatField] = reencode(format)
 	}
-	doc.Metadata = reencode(merged)
+	return reencode(merged)
 }
 
 // fileFormat returns the format from which snippet.PagingOf will tell whether a document has pages, or "".

@@ -88,12 +88,11 @@ export" writes is imported unchanged. The report counts whatever is left out.
 A table of Postgres, as CSV or JSON lines, keeps its vectors, JSON, arrays, booleans and times.
 --vector and --owner-field name the columns with the vector and the owner.
 
-A file's source is its folder's path, or --source. A file that would replace a different text of
-another file or source is refused, unless --replace is given.
+A file's source is its folder's path, or --source. A file replaces only its own documents, unless
+--replace is given. Unchanged files and rows are skipped, and metadata that you have added stays.
 
-With --sync, unchanged files are skipped, and the documents of the source's missing files are
-deleted. If more than 20 files are missing, or all, that needs --force. --watch synchronises
-whenever the folder changes.
+With --sync, the documents of the source's missing files are deleted. If more than 20 files are
+missing, or all, that needs --force. --watch synchronises whenever the folder changes.
 
 With --only-missing, documents that exist stay as they are, even if they are written meanwhile.
 Those that are stored, and those that exist but differ, are listed with their line or number.
@@ -101,9 +100,9 @@ It also brings back documents that were deleted on purpose: look at --dry-run fi
 nothing if the collection's settings would make an export's ids collide or alter its vectors,
 unless --force is given. Any import warns of settings that differ from the export's.
 
-Importing again replaces the documents. A document that can't be imported is reported, the others
-are imported, and the exit code is 1. The import waits through restarts and elections; if it stops
-early, it prints how to continue.
+An export or standard input replaces documents by their ids. A document that can't be imported is
+reported, the others are imported, and the exit code is 1. The import waits through restarts and
+elections. If it stops early, repeat it; for an export or standard input, it prints how to continue.
 
 Snippets are embedded in the background. At a terminal, the import shows the progress and waits
 for it; Ctrl-C ends only the waiting. In a script it says what is left, unless --wait is given.`,
@@ -122,10 +121,10 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.IntVar(&fl.Target, "target", files.DefaultTarget, "target size of a snippet in bytes, when splitting text")
 	f.IntVar(&fl.Window, "window", 0,
 		"most tokens of a snippet, 0 for no limit (default: what the collection's model reads)")
-	f.BoolVar(&fl.sync, "sync", false, "skip unchanged files, and delete the documents of files that are gone")
+	f.BoolVar(&fl.sync, "sync", false, "delete the documents of files and rows that are gone")
 	f.BoolVar(&fl.watch, "watch", false, "like --sync, and again whenever the folder changes")
 	f.StringVar(&fl.source, "source", "", "name of the files' source (default: the folder's absolute path)")
-	f.BoolVar(&fl.replace, "replace", false, "replace the texts that other files or sources have under the same ids")
+	f.BoolVar(&fl.replace, "replace", false, "replace the documents that others have stored under the same ids")
 	f.StringArrayVar(&fl.Exclude, "exclude", nil, "leave out what this pattern of a .gitignore matches; may be repeated")
 	f.StringVar(&fl.metadata, "metadata", "", "JSON object whose fields every document gets")
 	f.BoolVar(&fl.onlyMissing, "only-missing", false,
@@ -151,7 +150,7 @@ for it; Ctrl-C ends only the waiting. In a script it says what is left, unless -
 	f.BoolVar(&fl.dryRun, "dry-run", false,
 		"show the first documents, or what --sync or --only-missing would do, and change nothing")
 	f.BoolVar(&fl.internal, "internal", false, "with --godoc: include internal packages")
-	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document")
+	f.IntVar(&fl.continueFrom, "continue-from", 1, "start at this line or document of an export or standard input")
 	f.Var(&fl.owner, "owner", "owner of the documents, as TYPE/ID; a file that names another is refused")
 	f.BoolVar(&fl.ForceOwner, "force-owner", false, "give --owner also to documents that name another")
 	f.BoolVar(&fl.wait, "wait", false,
@@ -289,7 +288,7 @@ func reportFields(report *ingest.Report) *display.Table {
 		"failed", report.Failed,
 		"seconds", fmt.Sprintf("%.1f", report.Seconds),
 	)
-	if report.Synced || report.Comparison != nil {
+	if report.Synced || report.Comparison != nil || report.Unchanged > 0 {
 		t.Add("unchanged", report.Unchanged)
 	}
 	if report.Comparison != nil {
@@ -318,7 +317,10 @@ func reportFields(report *ingest.Report) *display.Table {
 
 // importResult prints the report, if there is one, and returns the command's error.
 func importResult(p *display.Printer, report *ingest.Report, err error) error {
-	if errors.Is(err, ingest.ErrNotAFile) {
+	if errors.Is(err, files.ErrNotAFile) {
+		return cli.Usagef("--sync needs a folder or a file")
+	}
+	if errors.Is(err, ingest.ErrContinuesByItself) {
 		return cli.Usagef("%w", err)
 	}
 	if report == nil {

@@ -132,7 +132,7 @@ func (j *Job) findSharedID(ctx context.Context) (shared string, err error) {
 		return shared, err
 	}
 	global := collection{cl: j.Client, name: j.Collection}
-	err = global.Read(ctx, slices.Sorted(maps.Keys(owners)), false, func(id string, doc *wire.Document) {
+	err = global.read(ctx, slices.Sorted(maps.Keys(owners)), false, func(id string, doc *wire.Document) {
 		if !remote.SameOwner(owners[id], doc.Owner) {
 			shared = id
 		}

@@ -1,0 +1,442 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// maxSeenKeys bounds the memory for finding the ids that a file has twice. Beyond it, a repeated id fails its write.
+const maxSeenKeys = 1 << 20
+
+// errMoreFound restarts the first pass, because it has found documents of the file that the listing lacked.
+var errMoreFound = errors.New("the file has further documents")
+
+// comparison is the result of the first pass.
+type comparison struct {
+	// place is what the file's documents have in common.
+	place Place
+	// own has the stored documents of the file's earlier version.
+	own []*stored
+	// holders has the documents that the file may replace, by the keys that the parser gives to their successors.
+	holders map[string]*stored
+	// isForeign has those of them that have nothing to do with the file.
+	isForeign map[*stored]bool
+	// qualified has the keys that other files of the folder hold.
+	qualified map[string]bool
+	// rows has the numbered rows by position. It is empty if none is stored.
+	rows []row
+	// repeated has the positions to leave out because their id occurs twice. The error is nil if a later line wins.
+	repeated map[int]error
+
+	// claimed has the stored documents that have a successor, and stale the others of own that are to be deleted.
+	claimed map[*stored]bool
+	stale   []*stored
+	// twins has the additions of the stale documents by their plain ids, for a successor with another owner or suffix.
+	twins map[string]*additions
+	// isUnchanged is set if the stored documents were made of the same bytes and options.
+	isUnchanged bool
+	// sum is for the document at the position sumAt.
+	sum   string
+	sumAt int
+}
+
+// entry is a document of the file.
+type entry struct {
+	parsed   *files.Document
+	position int
+
+	// The fields below are set by resolve.
+	id, key string
+	owner   snippet.Owner
+	hash    string
+	rank    float64
+	// former is the stored document that this one replaces, or nil. It may have another owner, and so another key.
+	former *stored
+	// isUnrelated is set if former is not an earlier version of the same text.
+	isUnrelated bool
+	// isCurrent is set if former needs at most another origin.
+	isCurrent bool
+
+	// changes store the document. The last one is about the document itself.
+	changes []Change
+	// isReplacing is set if they replace another text.
+	isReplacing bool
+	// isRefused is set once the entry is taken out of its piece. refusal says why, while it waits for swap.
+	isRefused bool
+	refusal   *Refusal
+}
+
+// compare is the first pass.
+func (a *attempt) compare(ctx context.Context) error {
+	a.own = a.byFile[a.file.Name].documents()
+	a.place = a.placeOf(a.file.Name, a.own)
+	for _, file := range slices.Concat(a.file.Handover.leaving, a.file.Handover.lending) {
+		if err := a.indexDonors(ctx, a.byFile[file]); err != nil {
+			return err
+		}
+	}
+	a.donorsTaken = map[donorSearch]int{}
+	for mayFindMore := true; ; mayFindMore = false {
+		if err := a.compareAll(ctx, mayFindMore); !errors.Is(err, errMoreFound) {
+			return err
+		}
+	}
+}
+
+// placeOf returns the place of a file that has these stored documents.
+func (s *Source) placeOf(file string, own []*stored) Place {
+	p := Place{Folder: s.Name, File: file, Prefix: s.Options.Prefix}
+	if s.Options.InFolder && s.Name != "" {
+		p.Source = strings.ToLower(shortHash(s.Name, 6))
+	}
+	// A file that is imported by itself stays in its folder's sync. Ids may end with the short name, so that stays too.
+	for _, d := range own {
+		if d.isTracked() {
+			p.Source = d.Source
+		}
+		if d.plainID() != d.id() {
+			break
+		}
+	}
+	return p
+}
+
+func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
+	a.comparison = comparison{
+		place: a.place, own: a.own, holders: map[string]*stored{}, isForeign: map[*stored]bool{}, sumAt: -1,
+		qualified: map[string]bool{}, repeated: map[int]error{}, claimed: map[*stored]bool{},
+	}
+	versions := (&storedFile{docs: a.own}).versions()
+	a.isUnchanged = versions != nil && !a.Replace && slices.Contains(versions, a.version(a.file.Name, a.file.SHA256()))
+	a.indexOwn()
+	if err := a.numberRows(ctx); err != nil {
+		return err
+	}
+	s := survey{seen: map[uint64]seenKey{}, emptied: map[string]bool{}, stems: map[string]bool{}, last: -1}
+	for piece, err := range a.pieces(s.addUnreadable) {
+		if err == nil {
+			err = a.lookUp(ctx, piece.entries, mayFindMore)
+		}
+		if err != nil {
+			return err
+		}
+		for _, e := range piece.entries {
+			a.resolve(e)
+			a.note(e, &s)
+		}
+	}
+	a.conclude(&s)
+	return nil
+}
+
+// indexOwn adds the file's documents to a.holders. A document keeps the id PATH#ID or ID~SOURCE, even if the plain one
+// is free again.
+func (a *attempt) indexOwn() {
+	for _, d := range a.own {
+		key := a.Options.KeyOf(d.plainID(), d.owner)
+		if first := a.holders[key]; first == nil || first.isHeld() {
+			a.holders[key] = d
+		}
+	}
+}
+
+// ownerOf returns the owner that a document is to have. It is zero if that is left to the token.
+func (s *Source) ownerOf(doc *files.Document) snippet.Owner {
+	return cmp.Or(doc.Owner(), s.Options.Caller())
+}
+
+func (s *Source) namesOwner(owner snippet.Owner) bool {
+	return !s.OwnersToken && owner != s.Options.Caller()
+}
+
+// docHash returns the value of Origin.Doc. Whether the caller or its token names the owner makes no difference.
+func (s *Source) docHash(doc *files.Document) string {
+	var named snippet.Owner
+	if owner := s.ownerOf(doc); s.namesOwner(owner) {
+		named = owner
+	}
+	return base64.RawURLEncoding.EncodeToString(doc.Digest(named)[:contentHashBytes])
+}
+
+// locate sets the id of an entry, and the stored document that it is known to replace.
+func (a *attempt) locate(e *entry) {
+	e.id = e.parsed.First.ID
+	e.owner = a.ownerOf(e.parsed)
+	if e.position < len(a.rows) && a.rows[e.position].id != "" {
+		r := &a.rows[e.position]
+		e.id, e.former = r.id, r.former
+		e.rank, e.isUnrelated = r.rank, r.isUnrelated
+	}
+	e.key = a.Options.KeyOf(e.id, e.owner)
+	e.former = cmp.Or(e.former, a.holders[e.key])
+	if e.former == nil && len(a.holders)+len(a.qualified) > 0 {
+		qualified := a.Options.QualifiedID(e.parsed.Path, e.id)
+		if e.former = a.holders[a.Options.KeyOf(qualified, e.owner)]; a.qualified[e.key] {
+			e.id = qualified
+		}
+	}
+	if e.former != nil {
+		e.id = e.former.id()
+	}
+	e.key = a.Options.KeyOf(e.id, e.owner)
+}
+
+// resolve completes locate, once lookUp has seen the entry.
+func (a *attempt) resolve(e *entry) {
+	a.locate(e)
+	e.hash = a.docHash(e.parsed)
+	d := e.former
+	if d == nil {
+		return
+	}
+	e.isUnrelated = e.isUnrelated || a.isForeign[d]
+	isInPlace := !a.isForeign[d] && a.isOneOwner(d.owner, e.owner) && !a.isVerbatim(e)
+	e.isCurrent = isInPlace && (a.isUnchanged || d.doc == e.hash || a.isEarlierUnchanged(e))
+}
+
+// isVerbatim reports whether a document is from an export that is imported unchanged, as by a put.
+func (a *attempt) isVerbatim(e *entry) bool { return e.parsed.Exported && !a.Sync }
+
+// lookUp judges the stored documents that have the ids of entries, and that the listing lacks.
+func (a *attempt) lookUp(ctx context.Context, entries []*entry, mayFindMore bool) error {
+	unknown := map[string]*entry{}
+	for _, e := range entries {
+		if a.locate(e); e.former == nil && !a.isUnchanged {
+			unknown[e.key] = e
+		}
+	}
+	var found []*stored
+	err := a.read(ctx, slices.Collect(maps.Keys(unknown)), false, func(doc *Document) {
+		found = append(found, newStored(doc))
+	})
+	if err != nil {
+		return err
+	}
+	var unproven []string
+	for _, d := range found {
+		e := unknown[d.key]
+		if mayFindMore && len(a.own) == 0 {
+			if err := a.findMore(ctx, e, d); err != nil {
+				return err
+			}
+			mayFindMore = !a.isNumbered(e.parsed) // the next row would find the same
+		}
+		mustBeEqual, err := a.judge(e, d)
+		if err != nil {
+			return err
+		}
+		if mustBeEqual {
+			unproven = append(unproven, d.key)
+		}
+	}
+	var conflict error
+	err = a.read(ctx, unproven, true, func(doc *Document) {
+		d := newStored(doc)
+		d.text = textHash(doc.Texts)
+		a.holders[d.key] = d
+		if conflict == nil && !isContainedIn(doc, unknown[d.key].parsed) {
+			conflict = &FileError{&ConflictError{ID: d.id(), From: *d.Place}}
+		}
+	})
+	return cmp.Or(err, conflict)
+}
+
+// findMore is called if the file has no documents in this source, and d has the id of e. If d belongs to an earlier
+// version of the file all the same, findMore takes over that version, and returns errMoreFound.
+func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error) {
+	isElsewhere := a.isElsewhere(d, a.file.Name)
+	isReplaced := a.Replace && a.isNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
+	switch {
+	case isElsewhere || isReplaced:
+		there := Source{Collection: a.Collection, Name: d.Folder, Options: a.Options, OwnersToken: a.OwnersToken}
+		byFile, err := there.list(ctx, d.File)
+		if err != nil {
+			return err
+		}
+		a.own = byFile[d.File].documents()
+		if isElsewhere && d.isTracked() && !a.place.isTracked() { // the file stays in that folder's sync
+			a.place = Place{Folder: d.Folder, File: d.File, Prefix: d.Prefix, Source: d.Source}
+		}
+	case d.File == "" && a.isNumbered(e.parsed):
+		a.own, err = a.findUnmarkedRows(ctx, e)
+	}
+	if err == nil && len(a.own) > 0 {
+		return errMoreFound
+	}
+	return err
+}
+
+// judge decides about a stored document that has the id of an entry (S1). It adds the document to a.holders, or gives
+// the entry another id, or refuses the file, or leaves the decision to isContainedIn.
+func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
+	isInSource := a.has(d) || a.isCallers(d) && d.Folder == a.place.Folder && a.place.File != a.file.Name
+	isOthers := !a.isOneOwner(d.owner, e.owner)
+	isEarlierVersion := isInSource && d.File == a.place.File || a.isEarlierUpload(d, a.file.Name) && !isOthers
+	switch {
+	case isOthers && a.Options.IsForOneOwner():
+		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
+	case isEarlierVersion, a.isElsewhere(d, a.file.Name):
+	case isInSource && a.Sync && a.file.Handover.isLeaving(d.File):
+		for _, listed := range a.byFile[d.File].donorsNamed(byID(a.ownID(d.plainID(), d.File))) {
+			a.claimed[listed] = a.claimed[listed] || listed.key == d.key
+		}
+	case isInSource && (a.Options.InFolder || a.place.isTracked()):
+		a.qualified[d.key] = true
+		return false, nil
+	case a.Replace || e.parsed.Exported:
+		a.isForeign[d] = true
+	case isOthers:
+		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
+	case d.File == "" || d.Folder == "" && d.File == a.file.Name:
+		return true, nil
+	default:
+		return false, &FileError{&ConflictError{ID: d.id(), From: *d.Place}}
+	}
+	a.holders[d.key] = d
+	return false, nil
+}
+
+func (f *storedFile) donorsNamed(name string) []*stored {
+	if f == nil {
+		return nil
+	}
+	return f.donors[name]
+}
+
+// isContainedIn reports whether a file's document has the text of a stored one, and contradicts nothing else of it.
+func isContainedIn(held *Document, doc *files.Document) bool {
+	canonical, _ := snippet.CanonicalMetadata("metadata", doc.First.Metadata) // the write reports an error
+	heldCanonical, _ := snippet.CanonicalMetadata("metadata", held.Metadata)
+	fields := FieldsOf(canonical)
+	for name, value := range FieldsOf(heldCanonical) {
+		if now, ok := fields[name]; ok && !bytes.Equal(now, value) {
+			return false
+		}
+	}
+	hasOtherTitle := held.Title != "" && held.Title != doc.First.Title
+	return !hasOtherTitle && textHash(held.Texts) == textHash(doc.Texts())
+}
+
+// survey is what the first pass collects about the file as a whole.
+type survey struct {
+	seen  map[uint64]seenKey
+	tally tally
+	// last is the position of the last document with an origin, or -1.
+	last      int
+	documents int
+	// emptied has the ids of the records without a text, and unreadable counts those and all other failures.
+	emptied             map[string]bool
+	unreadable, damaged int
+	// stems has the beginnings of the ids of numbered rows.
+	stems map[string]bool
+}
+
+// seenKey is the last document of the file that has a key.
+type seenKey struct {
+	position int
+	owner    uint64
+	term     tally
+}
+
+var seed = maphash.MakeSeed()
+
+func (s *survey) addUnreadable(e *entry, err error) error {
+	if _, isFatal := errors.AsType[*FileError](err); isFatal {
+		return err
+	}
+	s.unreadable++
+	if !e.parsed.HasNoText {
+		s.damaged++
+	} else if len(s.emptied) < maxSeenKeys {
+		s.emptied[e.parsed.First.ID] = true
+	}
+	return nil
+}
+
+// note adds an entry to the survey.
+func (a *attempt) note(e *entry, s *survey) {
+	s.documents++
+	now := seenKey{position: e.position, owner: maphash.Comparable(seed, e.owner)}
+	if !a.isVerbatim(e) {
+		now.term = termOf(e.id, e.hash)
+	}
+	takesSum := false
+	if key := maphash.String(seed, e.key); a.isNumbered(e.parsed) {
+		stem, _ := splitNumber(e.parsed.First.ID)
+		s.stems[stem] = true
+	} else if first, isRepeated := s.seen[key]; isRepeated && first.owner != now.owner {
+		a.repeated[e.position] = fmt.Errorf("an earlier document of the file has this id and another owner; " +
+			"use a collection with ids per owner")
+		s.unreadable++
+		return
+	} else if isRepeated || len(s.seen) < maxSeenKeys {
+		if isRepeated { // as in the HTTP API, the last line wins
+			a.repeated[first.position] = nil
+			s.tally -= first.term
+			takesSum = a.sumAt == first.position
+		}
+		s.seen[key] = now
+	}
+	if e.former != nil {
+		a.claimed[e.former] = true
+	}
+	if a.isVerbatim(e) {
+		return
+	}
+	s.tally += now.term
+	s.last = e.position
+	if takesSum || !e.isCurrent || a.needsOrigin(e) {
+		a.sumAt = e.position
+	}
+}
+
+// conclude finds the stale documents, and decides which document gets Origin.Sum.
+func (a *attempt) conclude(s *survey) {
+	a.Stale = 0
+	if a.isUnchanged {
+		return // a new parser might have made other documents
+	}
+	isForced := a.file.Handover.isForced
+	a.IsSkipped = s.documents+s.unreadable == 0 && len(a.own) > 0 && !isForced && !a.file.isEmptied()
+	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
+	// the text is probably wrong.
+	isInDoubt := s.damaged > 0 || a.IsSkipped || s.documents == 0 && (s.unreadable > 0 || !a.Sync)
+	a.twins = map[string]*additions{}
+	for _, d := range a.own {
+		if a.claimed[d] {
+			continue
+		}
+		id := a.ownID(d.plainID(), d.File)
+		stem, number := splitNumber(id)
+		isNamed := a.isNamedAfter(d.plainID(), d.File) || number > 0 && s.stems[stem]
+		// Without a sync, a row with an id of its own stays, because monthly files may share a name.
+		isObsolete := a.Sync || isNamed || s.emptied[id]
+		if isInDoubt || !isObsolete || d.isHeld() && !isForced {
+			a.Stale++
+			continue
+		}
+		a.stale = append(a.stale, d)
+		if d.added != nil && number == 0 {
+			a.twins[id] = d.added
+		}
+	}
+	if s.unreadable > 0 || s.last < 0 { // the next import reports the failures again
+		return
+	}
+	a.sum = a.version(a.file.Name, a.file.SHA256()) + s.tally.String()
+	hasSum := func(d *stored) bool { return a.claimed[d] && d.sum == a.sum }
+	if a.sumAt < 0 && !slices.ContainsFunc(a.own, hasSum) {
+		a.sumAt = s.last
+	}
+}

@@ -1,0 +1,120 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// maxDeletions is how many documents a step deletes. It leaves room in a batch for a piece with its donors.
+const maxDeletions = snippet.MaxBatch - 2*maxPieceDocuments
+
+// delete deletes documents, except for those that have changed since they were read, and counts both. The names of its
+// steps begin with prefix.
+//
+// A step that deletes fewer than maxDeletions documents is the last one, even if that takes an empty step. So a retry
+// knows from the replays whether the first attempt has finished.
+func (s *Source) delete(ctx context.Context, prefix string, docs []*stored) (deleted, changed int, _ error) {
+	for n, conflicts := 0, 0; ; n++ {
+		some := docs[:min(len(docs), maxDeletions)]
+		step := Step{Name: prefix + strconv.Itoa(n)}
+		for _, d := range some {
+			step.Changes = append(step.Changes, d.deletion())
+		}
+		outcome, err := s.Collection.Write(ctx, step)
+		deleted += outcome.Deleted
+		switch {
+		case err != nil:
+			return deleted, changed, err
+		case outcome.Refusal.isOutdated() && conflicts < maxAttempts:
+			conflicts++
+			same, gone, err := s.unchanged(ctx, some)
+			if err != nil {
+				return deleted, changed, err
+			}
+			changed += len(some) - len(same) - gone
+			docs = append(same, docs[len(some):]...)
+		case outcome.Refusal != nil:
+			return deleted, changed, fmt.Errorf("delete the documents that no file has: %w", outcome.Refusal.Err)
+		case outcome.Deleted < maxDeletions:
+			return deleted, changed, nil
+		case !outcome.IsReplay:
+			conflicts = 0
+			docs = docs[len(some):]
+		}
+	}
+}
+
+// unchanged returns the documents that still have their revisions, and counts those that are gone.
+func (s *Source) unchanged(ctx context.Context, docs []*stored) (same []*stored, gone int, _ error) {
+	byKey := map[string]*stored{}
+	for _, d := range docs {
+		byKey[d.key] = d
+	}
+	gone = len(docs)
+	err := s.read(ctx, slices.Collect(maps.Keys(byKey)), false, func(doc *Document) {
+		gone--
+		if d := byKey[doc.Key]; d.revision == doc.Revision {
+			same = append(same, d)
+		}
+	})
+	return same, gone, err
+}
+
+// DeleteMissing deletes the documents of a plan's missing files, and counts them. Make that plan after the files are
+// stored, with their failures, and with Listing.Confirmed from the plan before.
+func (s *Source) DeleteMissing(ctx context.Context, p *Plan) (deleted int, _ error) {
+	var docs []*stored
+	for _, file := range slices.Sorted(maps.Keys(p.Missing)) {
+		docs = append(docs, p.byFile[file].docs...)
+	}
+	if err := s.bequeath(ctx, p, docs); err != nil {
+		return 0, err
+	}
+	deleted, _, err := s.delete(ctx, "", docs)
+	return deleted, err
+}
+
+// bequeath passes the additions of documents that are about to be deleted to the one document that has the same text.
+// That happens if a renamed file was stored without a Handover, as by an import without a sync.
+func (s *Source) bequeath(ctx context.Context, p *Plan, doomed []*stored) error {
+	donors := slices.DeleteFunc(slices.Clone(doomed), func(d *stored) bool { return d.added == nil })
+	if err := s.readTexts(ctx, donors); err != nil || len(donors) == 0 {
+		return err
+	}
+	type text struct {
+		hash  string
+		owner snippet.Owner
+	}
+	added := map[text]*additions{}
+	for _, d := range donors {
+		added[text{d.text, d.owner}] = added[text{d.text, d.owner}].merge(d.added)
+	}
+	heirs := map[text][]*stored{}
+	for name, file := range p.byFile {
+		for _, d := range file.docs {
+			if _, isMissing := p.Missing[name]; !isMissing && added[text{d.text, d.owner}] != nil {
+				heirs[text{d.text, d.owner}] = append(heirs[text{d.text, d.owner}], d)
+			}
+		}
+	}
+	for t, found := range heirs {
+		if len(found) > 1 {
+			continue
+		}
+		heir := found[0]
+		step := Step{Name: "heir " + shortHash(heir.key, contentHashBytes), Changes: []Change{heir.additionsPatch(added[t])}}
+		outcome, err := s.Collection.Write(ctx, step)
+		if err != nil {
+			return err
+		}
+		if outcome.Refusal != nil {
+			return fmt.Errorf("move added metadata to %.200q: %w", heir.id(), outcome.Refusal.Err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,188 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/files"
+)
+
+// This file recognises the documents that earlier releases have imported. Their origin has no Origin.For. The first
+// import after an upgrade only completes the origin of an unchanged document, and so undoes no correction.
+
+const (
+	// uploadField has the prefix and the name of a file that was synced by an upload up to 307f70b, and uploaderField
+	// who has uploaded a row of another owner.
+	uploadField   = "_upload"
+	uploaderField = "_upload_by"
+	// earlierParserVersion was part of the hash of an upload in 9011f32.
+	earlierParserVersion = 16
+	// earlierHashDigits is the length of snipctl's hash of a file, without that of the caller's metadata.
+	earlierHashDigits = 32
+)
+
+// earlierOrigin has the fields of Origin that only earlier releases have written.
+type earlierOrigin struct {
+	// Hash is one of three: an upload's of its file, snipctl's of a file that is one document, or else snipctl's of the
+	// document. An untracked document has none.
+	Hash string `json:"hash,omitempty"`
+	// Documents is how many documents the file has. Only an upload has recorded it.
+	Documents int `json:"documents,omitempty"`
+	// Inode is empty. Its absence shows that Origin.Fields wasn't recorded.
+	Inode *string `json:"inode,omitempty"`
+	// Held is set on a document that 307f70b has held back. Only a forced sync deletes it.
+	Held string `json:"held,omitempty"`
+}
+
+// uploadIn returns the origin of a document without OriginField. Its File begins with the prefix.
+func uploadIn(fields map[string]json.RawMessage) (o Origin) {
+	_ = json.Unmarshal(fields[uploadField], &o.File) // it stays empty in any other document
+	o.NamedOwner = o.File != "" && json.Unmarshal(fields[uploaderField], &o.Owner) == nil
+	return o
+}
+
+// completeEarlier infers what wasn't recorded: all that an unedited document has is from its file.
+func (o *Origin) completeEarlier(doc *Document, fields map[string]json.RawMessage) {
+	if o.File == "" || doc.IsEdited {
+		return
+	}
+	o.Expires = true
+	if o.Inode == nil {
+		o.Fields = hashNames(withoutOrigin(fields))
+	}
+}
+
+func (d *stored) isHeld() bool { return d.earlier != nil && d.earlier.Held != "" }
+
+// isEarlierUpload reports whether a document came from an upload without a source, which earlier releases compared by
+// the file's name alone.
+func (s *Source) isEarlierUpload(d *stored, file string) bool {
+	return d.earlier != nil && d.Folder == "" && d.Prefix+d.File == s.Options.Prefix+file
+}
+
+// earlierMoves has the newest document of each Place.Source of the releases up to 5a00bf7. They recorded that a folder
+// had moved only in the documents that they wrote afterwards.
+type earlierMoves map[string]*stored
+
+// add reports whether a document is from those releases.
+func (m earlierMoves) add(d *stored) bool {
+	if d.earlier == nil || d.earlier.Inode != nil || !d.isTracked() {
+		return false
+	}
+	if newest := m[d.Source]; newest == nil || d.revision > newest.revision {
+		m[d.Source] = d
+	}
+	return true
+}
+
+// apply gives a document the folder to which its source has moved.
+func (m earlierMoves) apply(d *stored) *stored {
+	if newest := m[d.Source]; newest != nil && d.earlier != nil && d.earlier.Inode == nil {
+		d.Folder = newest.Folder
+	}
+	return d
+}
+
+// withoutEarlierCopies removes the documents into which a program has copied the origin of a file that is one document.
+// In a table, such a copy can't be told from a row.
+func (s *Source) withoutEarlierCopies(file string, docs []*stored) []*stored {
+	isNamed := func(d *stored) bool { return s.isNamedAfter(d.plainID(), file) }
+	if len(docs) == 1 || !files.IsOneDocument(file) || !slices.ContainsFunc(docs, isNamed) {
+		return docs
+	}
+	return slices.DeleteFunc(docs, func(d *stored) bool { return d.earlier != nil && !isNamed(d) })
+}
+
+// readTexts gives the documents of earlier releases the hashes of their texts.
+func (s *Source) readTexts(ctx context.Context, docs []*stored) error {
+	unhashed := map[string]*stored{}
+	for _, d := range docs {
+		if d.text == "" {
+			unhashed[d.key] = d
+		}
+	}
+	return s.read(ctx, slices.Collect(maps.Keys(unhashed)), true, func(doc *Document) {
+		unhashed[doc.Key].text = textHash(doc.Texts)
+	})
+}
+
+// earlierContent returns what identifies the bytes of the document's file, if an earlier release has recorded that.
+func (d *stored) earlierContent() string {
+	switch e := d.earlier; {
+	case e == nil:
+		return ""
+	case e.Documents > 0:
+		return contentOf(e.Hash)
+	case files.IsOneDocument(d.File):
+		return e.Hash[:min(len(e.Hash), earlierHashDigits)]
+	}
+	return ""
+}
+
+// isEarlierUnchanged reports whether an earlier release has made the stored document of the same file or row.
+func (a *attempt) isEarlierUnchanged(e *entry) bool {
+	earlier := e.former.earlier
+	if earlier == nil || earlier.Hash == "" {
+		return false
+	}
+	if earlier.Documents > 0 {
+		return earlier.Hash == contentOf(a.file.SHA256())+a.earlierParameters()
+	}
+	if slices.Contains(e.parsed.EarlierHashes(e.former.plainID()), earlier.Hash) {
+		return true
+	}
+	suffix := ""
+	if len(a.Metadata) > 0 {
+		metadata, _ := json.Marshal(a.Metadata) // it has been validated
+		suffix = shortHash(string(metadata), 6)
+	}
+	hash, hasMetadata := strings.CutSuffix(earlier.Hash, suffix)
+	return hasMetadata && slices.Contains(a.Options.EarlierHashes(a.file.Name, a.file.Open), hash)
+}
+
+// earlierParameters returns the hash of an upload's parameters in 9011f32.
+func (s *Source) earlierParameters() string {
+	o := &s.Options
+	parameters, _ := json.Marshal([]any{ // the metadata has been validated
+		earlierParserVersion, o.Window, s.Metadata, files.OptionalTime(s.ExpiresAt), o.Encoding, o.ID, o.Title, o.Text,
+		o.Vector, o.OwnerField, o.Dates, o.Decimals,
+	})
+	return shortHash(string(parameters), 6)
+}
+
+// findUnmarkedRows returns the rows of a table that a release up to 307f70b has imported by itself, which left no
+// origin. A program may have chosen the same ids, so they count only if the file still has the text of one of them.
+func (a *attempt) findUnmarkedRows(ctx context.Context, e *entry) (rows []*stored, _ error) {
+	stem, _ := splitNumber(e.id)
+	texts := map[string]bool{}
+	for first, isAtEnd := 1, false; !isAtEnd; first += maxPieceDocuments {
+		var keys []string
+		for number := first; number < first+maxPieceDocuments; number++ {
+			keys = append(keys, a.Options.KeyOf(stem+strconv.Itoa(number), e.owner))
+		}
+		isAtEnd = true
+		err := a.read(ctx, keys, true, func(doc *Document) {
+			isAtEnd = false
+			d := newStored(doc)
+			mayNameOwner := !a.Options.IsForOneOwner() && e.owner != a.Options.Caller()
+			if d.File == "" && (mayNameOwner || a.isOneOwner(d.owner, e.owner)) {
+				d.text = textHash(doc.Texts)
+				texts[d.text] = true
+				rows = append(rows, d)
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for doc, err := range a.file.Documents {
+		if err == nil && texts[textHash(doc.Texts())] {
+			return rows, nil
+		}
+	}
+	return nil, nil
+}

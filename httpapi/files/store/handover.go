@@ -1,0 +1,204 @@
+package store
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// A text may move to another file, and what users have added must follow it (S3). Only Plan sees the whole folder, so
+// it tells each file where its texts may come from. A stored document that passes on its additions is called a donor.
+
+// maxHandoverBytes bounds the paths in a Handover, which goes into a URL.
+const maxHandoverBytes = 1500
+
+// Handover is what one file may take from others.
+type Handover struct {
+	// leaving has files whose documents are going to be deleted. This file takes their ids, and deletes each document
+	// together with writing its text, so that the text is never missing and never counts twice toward a quota.
+	leaving []string
+	// lending has changed files, from which texts may have moved here. Their additions are copied.
+	lending []string
+	// parks is set if files have swapped names, and this one is stored before the file that takes its texts.
+	parks bool
+	// isForced is set if the sync holds nothing back.
+	isForced bool
+	// tokens stands for leaving if a node of 9011f32 has made the plan.
+	tokens string
+}
+
+// String encodes the handover with a line for each element. The first character says which kind it is.
+func (h Handover) String() string {
+	var lines []string
+	for _, file := range h.leaving {
+		lines = append(lines, "-"+file)
+	}
+	for _, file := range h.lending {
+		lines = append(lines, "+"+file)
+	}
+	if h.parks {
+		lines = append(lines, "~")
+	}
+	if h.isForced {
+		lines = append(lines, "!")
+	}
+	if len(lines) == 0 {
+		return ""
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// ParseHandover is the inverse of Handover.String. It ignores the lines that it doesn't know.
+func ParseHandover(text string) (h Handover) {
+	if !strings.HasSuffix(text, "\n") {
+		return Handover{tokens: text}
+	}
+	for line := range strings.SplitSeq(text, "\n") {
+		switch {
+		case strings.HasPrefix(line, "-"):
+			h.leaving = append(h.leaving, line[1:])
+		case strings.HasPrefix(line, "+"):
+			h.lending = append(h.lending, line[1:])
+		case line == "~":
+			h.parks = true
+		case line == "!":
+			h.isForced = true
+		}
+	}
+	return h
+}
+
+func (h *Handover) isLeaving(file string) bool {
+	return slices.Contains(h.leaving, file) || h.tokens != "" && strings.Contains(h.tokens, shortHash(file, 9)+".")
+}
+
+// A donor is found by its text, or by the id that its file has given it.
+func byText(hash string) string { return "text " + hash }
+func byID(id string) string     { return "id " + id }
+
+// ownID returns a document's id without the path that qualifies it.
+func (s *Source) ownID(id, file string) string {
+	if own, ok := strings.CutPrefix(id, s.Options.Prefix+file+"#"); ok && !files.IsOneDocument(file) {
+		return s.Options.Prefix + own
+	}
+	return id
+}
+
+// indexDonors builds f.donors.
+func (s *Source) indexDonors(ctx context.Context, f *storedFile) error {
+	if f == nil || f.donors != nil {
+		return nil
+	}
+	if err := s.readTexts(ctx, f.docs); err != nil {
+		return err
+	}
+	f.donors = map[string][]*stored{}
+	for _, d := range f.docs {
+		for _, name := range []string{byText(d.text), byID(s.ownID(d.plainID(), d.File))} {
+			f.donors[name] = append(f.donors[name], d)
+		}
+	}
+	return nil
+}
+
+// donorSearch identifies a list of donors.
+type donorSearch struct{ file, name string }
+
+// takeDonor returns the next document of a file that is indexed under a name, and has no other successor; or nil.
+func (a *attempt) takeDonor(file, name string, owner snippet.Owner) *stored {
+	f := a.byFile[file]
+	if f == nil {
+		return nil
+	}
+	search := donorSearch{file, name}
+	for _, d := range f.donors[name][a.donorsTaken[search]:] {
+		// The rows of a table may all have the same text, so the search doesn't start over.
+		a.donorsTaken[search]++
+		if !a.claimed[d] && a.isOneOwner(d.owner, owner) {
+			return d
+		}
+	}
+	return nil
+}
+
+// additionsFor returns what users have added to the text of an entry. donor is set if a document of a leaving file
+// has that text, and is to be deleted.
+func (a *attempt) additionsFor(e *entry, text string) (added *additions, donor *stored) {
+	id := a.ownID(e.id, a.file.Name)
+	if e.former != nil && !e.isUnrelated {
+		added = e.former.added
+	}
+	added = added.merge(a.twins[id])
+	// A row with an id of its own stays the same row, even if its text is that of another one now.
+	if e.former != nil && (e.former.text == text || !a.isNamedAfter(e.id, e.parsed.Path)) {
+		return added, nil
+	}
+	for _, file := range a.file.Handover.leaving {
+		for _, name := range []string{byID(id), byText(text)} {
+			if donor := a.takeDonor(file, name, e.owner); donor != nil {
+				a.claimed[donor] = true
+				return donor.added, donor // the replaced document had another text, which takes its additions along
+			}
+		}
+	}
+	for _, file := range a.file.Handover.lending {
+		if lender := a.takeDonor(file, byText(text), e.owner); lender != nil {
+			return lender.added.merge(added), nil
+		}
+	}
+	return added, nil
+}
+
+// parkedName returns the name under which a file's documents wait for their successor. No real file can have it, so
+// it is missing in every plan, and a later sync finishes an interrupted swap.
+func parkedName(file string) string { return file + "/" }
+
+// park moves the file's documents with additions out of its way. It is atomic for each document.
+func (a *attempt) park(ctx context.Context) (*Refusal, error) {
+	var keys []string
+	for _, d := range a.own {
+		if d.added != nil {
+			keys = append(keys, d.key)
+		}
+	}
+	var changes []Change
+	err := a.read(ctx, keys, true, func(doc *Document) {
+		d, fields := newStored(doc), decodeFields(doc.Metadata)
+		o := originIn(fields, d.id(), d.owner)
+		o.File = parkedName(a.file.Name)
+		id := d.id()
+		if a.isNamedAfter(d.plainID(), a.file.Name) {
+			id = files.FitID(id + "~moving")
+		}
+		if o.For != "" {
+			o.For = o.bindingTo(id, d.owner)
+		}
+		if id == d.id() {
+			patch := d.deletion()
+			patch.Patch = reencode(map[string]Origin{OriginField: o})
+			changes = append(changes, patch)
+			return
+		}
+		fields[OriginField] = json.RawMessage(reencode(o))
+		parked := files.NewDocument(id, d.owner, doc.Title, reencode(fields), doc.Texts)
+		parked.First.ExpiresAt = files.OptionalTime(doc.ExpiresAt)
+		changes = append(changes, d.deletion(), Change{Key: a.Options.KeyOf(id, d.owner), Put: parked})
+	})
+	for n := 0; err == nil && len(changes) > 0; n++ {
+		size := min(len(changes), maxPieceDocuments)
+		if changes[size-1].IsDeletion() { // its put follows
+			size++
+		}
+		var outcome Outcome
+		outcome, err = a.Collection.Write(ctx, Step{Name: a.stepName("park", n), Changes: changes[:size]})
+		if outcome.Refusal != nil {
+			return outcome.Refusal, err
+		}
+		changes = changes[size:]
+	}
+	return nil, err
+}

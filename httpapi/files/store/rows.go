@@ -1,0 +1,196 @@
+package store
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The parser numbers rows without ids by their positions. If they were stored under those numbers, an inserted row
+// would move every later text to another document, away from its additions, its owner and its times. So a row keeps
+// the number of the stored row that has its content. Of the others, a row between the same neighbours is an edit, as in
+// a diff, and the rest get unused numbers.
+
+// row is a numbered row of the file.
+type row struct {
+	// id is "" at the positions of other documents.
+	id          string
+	former      *stored
+	rank        float64
+	isUnrelated bool
+}
+
+// splitNumber divides an id such as faq.csv:7 after its colon. The number is 0 for any other id.
+func splitNumber(id string) (stem string, number int) {
+	at := strings.LastIndexByte(id, ':') + 1
+	number, err := strconv.Atoi(id[at:])
+	if at == 0 || err != nil || number < 0 {
+		return "", 0
+	}
+	return id[:at], number
+}
+
+// isNumbered reports whether a document's id is its position in its file. The sections of a long text have such ids
+// too, but must stay in their order.
+func (s *Source) isNumbered(doc *files.Document) bool {
+	stem, number := splitNumber(doc.First.ID)
+	if number == 0 || doc.Exported || stem != s.Options.Prefix+doc.Path+":" {
+		return false
+	}
+	metadata := doc.First.Metadata
+	isSection := bytes.Contains(metadata, []byte(`"path"`)) && string(FieldsOf(metadata)["path"]) != "" &&
+		string(FieldsOf(metadata)["format"]) == `"text"`
+	return !isSection
+}
+
+// rankOf returns the place of a stored row in the order of its file.
+func rankOf(d *stored) float64 {
+	_, number := splitNumber(d.plainID())
+	return cmp.Or(d.rank, float64(number))
+}
+
+// table has the numbered rows of one path. An archive may have several.
+type table struct {
+	stem string
+	// stored is in the order of the ranks, and index is its inverse.
+	stored  []*stored
+	index   map[*stored]int
+	isTaken map[*stored]bool
+	highest int
+	rows    []tableRow
+}
+
+// tableRow is a row of the file while it is matched.
+type tableRow struct {
+	position int
+	// hashes has the keys by which a stored row is sought, the closest match first.
+	hashes [3]string
+	former *stored
+}
+
+func (s *Source) rowHashes(doc, text string, owner snippet.Owner) [3]string {
+	if s.OwnersToken {
+		owner = snippet.Owner{}
+	}
+	return [3]string{doc, text + ownerName(owner), text}
+}
+
+// numberRows sets a.rows.
+func (a *attempt) numberRows(ctx context.Context) error {
+	tables := map[string]*table{}
+	var needTexts []*stored
+	for _, d := range a.own {
+		stem, number := splitNumber(d.plainID())
+		// Only an upload reports Result.Replaced, and a read for each file would slow down the sync of a folder.
+		if number > 0 || !a.Options.InFolder {
+			needTexts = append(needTexts, d)
+		}
+		if number == 0 || a.holders[a.Options.KeyOf(d.plainID(), d.owner)] != d {
+			continue
+		}
+		if tables[stem] == nil {
+			tables[stem] = &table{stem: stem}
+		}
+		t := tables[stem]
+		t.stored = append(t.stored, d)
+		t.highest = max(t.highest, number)
+	}
+	if err := a.readTexts(ctx, needTexts); err != nil || len(tables) == 0 {
+		return err
+	}
+	position := 0
+	for doc, err := range a.file.Documents {
+		if stem, _ := splitNumber(doc.First.ID); err == nil && tables[stem] != nil && a.isNumbered(doc) {
+			hashes := a.rowHashes(a.docHash(doc), textHash(doc.Texts()), a.ownerOf(doc))
+			tables[stem].rows = append(tables[stem].rows, tableRow{position: position, hashes: hashes})
+		}
+		position++
+	}
+	a.rows = make([]row, position)
+	for _, t := range tables {
+		a.matchContents(t)
+		a.fillGaps(t)
+	}
+	return nil
+}
+
+// matchContents finds the stored rows that have the content of the table's rows.
+func (a *attempt) matchContents(t *table) {
+	slices.SortStableFunc(t.stored, func(x, y *stored) int { return cmp.Compare(rankOf(x), rankOf(y)) })
+	t.index = make(map[*stored]int, len(t.stored))
+	t.isTaken = make(map[*stored]bool, len(t.stored))
+	for i, d := range t.stored {
+		t.index[d] = i
+	}
+	for closeness := range len(tableRow{}.hashes) {
+		free := map[string][]*stored{}
+		for _, d := range t.stored {
+			if !t.isTaken[d] {
+				hash := a.rowHashes(d.doc, d.text, d.owner)[closeness]
+				free[hash] = append(free[hash], d)
+			}
+		}
+		for i := range t.rows {
+			r := &t.rows[i]
+			if found := free[r.hashes[closeness]]; r.former == nil && len(found) > 0 {
+				r.former = found[0]
+				t.isTaken[r.former] = true
+				free[r.hashes[closeness]] = found[1:]
+			}
+		}
+	}
+}
+
+// fillGaps gives each of the table's rows its id. A gap is a run of rows that matchContents hasn't found.
+func (a *attempt) fillGaps(t *table) {
+	// If nothing is left of a table, another one has taken its name. Its rows take the numbers, but not the additions.
+	isAnother := len(t.isTaken) == 0 && len(t.stored) > 1
+	next := 0     // the index of the stored row after the last one that was matched
+	before := 0.0 // the rank of that matched row
+	for rows := t.rows; len(rows) > 0; {
+		size := slices.IndexFunc(rows, func(r tableRow) bool { return r.former != nil })
+		if size == 0 {
+			d := rows[0].former
+			a.rows[rows[0].position] = row{id: d.id(), former: d, rank: d.rank}
+			next, before = t.index[d]+1, rankOf(d)
+			rows = rows[1:]
+			continue
+		}
+		after := 0.0
+		if size < 0 {
+			size = len(rows)
+		} else {
+			after = max(rankOf(rows[size].former), before+0x1p-20)
+		}
+		edited := t.stored[next:]
+		if end := slices.IndexFunc(edited, func(d *stored) bool { return t.isTaken[d] }); end >= 0 {
+			edited = edited[:end]
+		}
+		if len(edited) > size && !isAnother { // rows are deleted too, and nothing tells which
+			edited = nil
+		}
+		for i, r := range rows[:size] {
+			if i < len(edited) {
+				d := edited[i]
+				t.isTaken[d] = true
+				a.rows[r.position] = row{id: d.id(), former: d, rank: d.rank, isUnrelated: isAnother}
+				before = rankOf(d)
+				continue
+			}
+			t.highest++
+			added := row{id: t.stem + strconv.Itoa(t.highest)}
+			if after != 0 { // at the end of the table, the number gives the order
+				before += (after - before) / float64(size-i+1)
+				added.rank = before
+			}
+			a.rows[r.position] = added
+		}
+		rows = rows[size:]
+	}
+}

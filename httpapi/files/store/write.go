@@ -1,0 +1,375 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The second pass writes a piece in one step. The last one also has the deletions, so a small file is replaced
+// atomically, and a quota counts only its net change. A refused step is bisected to find the documents at fault.
+
+const (
+	// Each refusal costs a log entry, so a file gives up on an owner who has reached a quota. It doesn't do so at the
+	// first one: a smaller document may still fit, and a replacement may need no room at all. After refusalsForNew it
+	// tries no new documents, and after refusalsForAll none.
+	refusalsForNew = 8
+	refusalsForAll = 2 * refusalsForNew
+	// maxSharedBytes is the size up to which a document leaves room in a batch for a deletion.
+	maxSharedBytes = 3 * snippet.MaxCommandBytes / 4
+)
+
+// quotaRefusals counts the documents of one owner that a quota has refused.
+type quotaRefusals struct {
+	count int
+	last  *Refusal
+}
+
+// write is the second pass.
+func (a *attempt) write(ctx context.Context) error {
+	unreadable := func(e *entry, err error) error {
+		if _, isFatal := err.(*FileError); isFatal {
+			return err
+		}
+		a.report(e, err)
+		return nil
+	}
+	hasMore := true // deletions
+	for piece, err := range a.pieces(unreadable) {
+		if err != nil {
+			return err
+		}
+		for _, e := range piece.entries {
+			a.resolve(e)
+			a.planChanges(e)
+		}
+		switch {
+		case len(piece.entries) > 0 && isLarge(piece.entries[0].parsed):
+			err = a.writeLong(ctx, piece.entries)
+		case piece.isLast && !a.hasFailures && len(a.overQuota) == 0:
+			hasMore, err = a.writeLast(ctx, piece.entries)
+		default:
+			err = a.writeSome(ctx, a.nextStep(), piece.entries)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(a.overQuota) > 0 {
+		var err error
+		if hasMore, err = a.swap(ctx); err != nil {
+			return err
+		}
+	}
+	if a.hasFailures { // a stale document may be the earlier version of a refused one
+		a.Stale += len(a.stale)
+		return nil
+	}
+	if !hasMore {
+		return nil
+	}
+	deleted, changed, err := a.delete(ctx, a.stepName("delete", 0)+".", a.stale)
+	a.Deleted += deleted
+	a.Stale += changed
+	return err
+}
+
+func (a *attempt) nextStep() string {
+	a.steps++
+	return a.stepName("", a.steps-1)
+}
+
+// placeFor returns the place of one document.
+func (s *Source) placeFor(p Place, owner snippet.Owner) Place {
+	p.NamedOwner = s.namesOwner(owner)
+	if p.NamedOwner || p.isTracked() {
+		p.Owner = ownerName(s.Options.Caller())
+	}
+	return p
+}
+
+// needsOrigin reports whether the origin of a current document is out of date.
+func (a *attempt) needsOrigin(e *entry) bool {
+	d, p := e.former, &a.place
+	hasMoved := d.Folder != p.Folder || d.File != p.File || d.isTracked() != p.isTracked()
+	return hasMoved || d.earlier != nil || !a.isUnchanged && d.lines != linesOf(e.parsed)
+}
+
+// originOf returns the origin of a document whose metadata has these fields.
+func (s *Source) originOf(e *entry, p Place, fields map[string]json.RawMessage) Origin {
+	doc := e.parsed
+	o := Origin{
+		Place: s.placeFor(p, e.owner), Lines: linesOf(doc), Fields: hashNames(fields), Doc: e.hash,
+		Text: textHash(doc.Texts()), Rank: e.rank, Expires: doc.First.ExpiresAt != nil,
+		Vector: !doc.Exported && len(doc.First.Snippets) > 0 && len(doc.First.Snippets[0].Vector) > 0,
+	}
+	o.For = o.bindingTo(e.id, e.owner)
+	return o
+}
+
+// Mark gives a document of a file its origin, for a caller that stores it only if its id is free.
+func (s *Source) Mark(doc *files.Document, file string) {
+	e := &entry{parsed: doc, id: doc.First.ID, owner: s.ownerOf(doc), hash: s.docHash(doc)}
+	files.SetMetadata(&doc.First, OriginField, s.originOf(e, s.placeOf(file, nil), FieldsOf(doc.First.Metadata)))
+}
+
+// planChanges sets e.changes: none, a patch of the origin, or a put with what users have added.
+func (a *attempt) planChanges(e *entry) {
+	_, isRepeated := a.repeated[e.position]
+	hasSum := e.position == a.sumAt && a.sum != ""
+	twin := a.twins[a.ownID(e.id, a.file.Name)]
+	if isRepeated || a.isUnchanged && !e.isCurrent || e.isCurrent && !a.needsOrigin(e) && !hasSum && twin == nil {
+		return
+	}
+	change := Change{Key: e.key}
+	if d := e.former; d != nil {
+		change = d.deletion()
+		// A put can't change the owner. Only the state machine's rules apply to an export that replaces by id.
+		replacesByID := e.parsed.Exported && (a.isForeign[d] || a.isVerbatim(e))
+		if d.key != e.key || !a.isOneOwner(d.owner, e.owner) && !replacesByID {
+			e.changes = append(e.changes, change)
+			change = Change{Key: e.key}
+		}
+	}
+	put := *e.parsed
+	put.First.ID = e.id
+	put.SetOwner(e.owner)
+	fields := decodeFields(put.First.Metadata)
+	isObject := fields != nil || len(put.First.Metadata) == 0 || string(put.First.Metadata) == "null"
+	if a.isVerbatim(e) || !isObject { // the write refuses other metadata
+		change.Put = &put
+		e.isReplacing = e.former != nil && e.former.text != textHash(put.Texts())
+		e.changes = append(e.changes, change)
+		return
+	}
+	if fields = withoutOrigin(fields); fields == nil {
+		fields = map[string]json.RawMessage{}
+	}
+	origin := a.originOf(e, a.place, fields)
+	if hasSum {
+		origin.Sum = a.sum
+	}
+	if e.isCurrent {
+		e.changes = append(e.changes, a.patchOrigin(e.former, origin, twin))
+		return
+	}
+	e.isReplacing = e.former != nil && e.former.text != origin.Text
+	added, donor := a.additionsFor(e, origin.Text)
+	if donor != nil && put.Bytes <= maxSharedBytes {
+		e.changes = append(e.changes, donor.deletion())
+	} else if donor != nil {
+		a.stale = append(a.stale, donor)
+	}
+	put.First.ExpiresAt = files.OptionalTime(added.giveTo(fields, put.ExpiresAt()))
+	fields[OriginField] = reencode(origin)
+	put.First.Metadata = reencode(fields)
+	change.Put = &put
+	e.changes = append(e.changes, change)
+}
+
+// patchOrigin returns the change that gives a current document another origin, and the additions of its second copy.
+func (a *attempt) patchOrigin(d *stored, o Origin, twin *additions) Change {
+	if a.isUnchanged { // a new parser may have read the file differently
+		o = Origin{Place: o.Place, For: o.For}
+	}
+	origin := o.patchFields()
+	if a.isUnchanged {
+		delete(origin, "lines")
+		delete(origin, "fields")
+	}
+	change := d.additionsPatch(twin)
+	patch := decodeFields(change.Patch)
+	patch[OriginField] = reencode(origin)
+	change.Patch = reencode(patch)
+	return change
+}
+
+// additionsPatch returns the change that gives a document the additions of another, which may be nil.
+func (d *stored) additionsPatch(other *additions) Change {
+	change := d.deletion()
+	fields := map[string]json.RawMessage{}
+	if other != nil {
+		both := d.added.merge(other)
+		maps.Copy(fields, both.fields)
+		change.ExpiresAt = both.expiresAt
+	}
+	change.Patch = reencode(fields)
+	return change
+}
+
+// step writes entries, and deletes stale documents. It reports the entries if the step is applied.
+func (a *attempt) step(ctx context.Context, name string, entries []*entry, stale []*stored) (Outcome, error) {
+	step := Step{Name: name}
+	replaced := 0
+	for _, e := range entries {
+		step.Documents = append(step.Documents, e.parsed)
+		step.Changes = append(step.Changes, e.changes...)
+		if len(e.changes) > 1 && e.changes[0].Key == e.key {
+			replaced++
+		}
+	}
+	for _, d := range stale {
+		step.Changes = append(step.Changes, d.deletion())
+	}
+	outcome, err := a.Collection.Write(ctx, step)
+	if outcome.Refusal.isOutdated() && a.number < maxAttempts {
+		return outcome, errOutdated
+	}
+	if err != nil || outcome.Refusal != nil {
+		return outcome, err
+	}
+	a.Deleted += max(outcome.Deleted-replaced, 0)
+	for _, e := range entries {
+		a.Replaced = a.Replaced || e.isReplacing && !outcome.IsReplay
+	}
+	return outcome, nil
+}
+
+// writeLast writes the last piece together with the first stale documents. hasMore is as in writeAndDelete.
+func (a *attempt) writeLast(ctx context.Context, entries []*entry) (hasMore bool, _ error) {
+	name := a.nextStep()
+	refusal, hasMore, err := a.writeAndDelete(ctx, name, entries)
+	if err != nil || refusal == nil {
+		return hasMore, err
+	}
+	return true, a.bisect(ctx, name, entries, refusal)
+}
+
+// writeAndDelete writes entries and deletes stale documents in one step. hasMore says whether a further step of
+// deletions follows, which must depend only on the outcome: see Step.
+func (a *attempt) writeAndDelete(
+	ctx context.Context, name string, entries []*entry,
+) (_ *Refusal, hasMore bool, _ error) {
+	stale := a.stale[:min(len(a.stale), maxDeletions)]
+	outcome, err := a.step(ctx, name, entries, stale)
+	if err != nil || outcome.Refusal != nil {
+		return outcome.Refusal, true, err
+	}
+	if !outcome.IsReplay {
+		a.stale = a.stale[len(stale):]
+	}
+	for _, e := range entries {
+		a.report(e, nil)
+	}
+	return nil, outcome.Deleted >= maxDeletions, nil
+}
+
+// writeSome writes as many of the entries as it can.
+func (a *attempt) writeSome(ctx context.Context, name string, entries []*entry) error {
+	for _, e := range entries {
+		if refusals := a.quotas[e.owner]; refusals != nil && len(e.changes) > 0 {
+			isNew := len(e.changes) == 1 && e.former == nil
+			if refusals.count >= refusalsForAll || refusals.count >= refusalsForNew && isNew {
+				a.refuse(e, refusals.last)
+			}
+		}
+	}
+	outcome, err := a.step(ctx, name, entries, nil)
+	switch {
+	case err != nil:
+		return err
+	case outcome.Refusal != nil:
+		return a.bisect(ctx, name, entries, outcome.Refusal)
+	}
+	for _, e := range entries {
+		if !e.isRefused {
+			a.report(e, nil)
+		}
+	}
+	return nil
+}
+
+// bisect finds the entries for which a step was refused, and writes the others.
+func (a *attempt) bisect(ctx context.Context, name string, entries []*entry, refusal *Refusal) error {
+	if len(entries) > 1 {
+		half := len(entries) / 2
+		if err := a.writeSome(ctx, name+".0", entries[:half]); err != nil {
+			return err
+		}
+		return a.writeSome(ctx, name+".1", entries[half:])
+	}
+	for _, e := range entries {
+		if refusal.isOverQuota() && (a.OwnersToken || !e.owner.IsZero()) {
+			refusals := cmp.Or(a.quotas[e.owner], &quotaRefusals{})
+			refusals.count++
+			if refusal.Reason == TooManyDocuments { // no new document fits, however small
+				refusals.count = max(refusals.count, refusalsForNew)
+			}
+			refusals.last = refusal
+			a.quotas[e.owner] = refusals
+		}
+		a.refuse(e, refusal)
+	}
+	return nil
+}
+
+// refuse takes an entry out of its piece. If a quota has kept it out, it waits for swap.
+func (a *attempt) refuse(e *entry, refusal *Refusal) {
+	switch {
+	case e.isRefused:
+	case e.isCurrent || len(e.changes) == 0: // the document is stored, and its origin can wait
+		a.report(e, nil)
+	case refusal.isOverQuota() && len(a.overQuota) < maxDeletions:
+		waiting := *e
+		waiting.refusal = refusal
+		a.overQuota = append(a.overQuota, &waiting)
+	default:
+		a.report(e, refusal.Err)
+	}
+	e.isRefused = true
+	e.isReplacing = false
+	e.changes = nil
+}
+
+// swap writes the documents that a quota has kept out in place of the stale ones, which are otherwise deleted last.
+func (a *attempt) swap(ctx context.Context) (hasMore bool, _ error) {
+	if !a.hasFailures {
+		attempted := a.overQuota
+		if len(a.stale) == 0 { // nothing makes room, but the first attempt of the request may have had more to do
+			attempted = nil
+		}
+		before := a.Deleted
+		refusal, hasMore, err := a.writeAndDelete(ctx, a.stepName("swap", 0), attempted)
+		if err != nil {
+			return false, err
+		}
+		if refusal == nil && a.Deleted > before {
+			for _, e := range a.overQuota {
+				a.report(e, nil)
+			}
+			return hasMore, nil
+		}
+	}
+	for _, e := range a.overQuota {
+		a.report(e, e.refusal.Err)
+	}
+	return false, nil
+}
+
+// report tells the caller what has become of a document, unless an earlier attempt has.
+func (a *attempt) report(e *entry, failure error) {
+	repetition, isRepeated := a.repeated[e.position]
+	failure = cmp.Or(failure, repetition)
+	// A record without a text has been read all the same, so it can't be a later version of a stale document.
+	a.hasFailures = a.hasFailures || failure != nil && !e.parsed.HasNoText
+	if missing := e.position + 1 - len(a.reported); missing > 0 {
+		a.reported = slices.Grow(a.reported, missing)[:e.position+1]
+	}
+	if a.reported[e.position] {
+		return
+	}
+	a.reported[e.position] = true
+	doc := *e.parsed
+	doc.First.ID = cmp.Or(e.id, doc.First.ID)
+	switch {
+	case failure != nil:
+		a.file.Failed(&doc, failure)
+	case !isRepeated:
+		a.file.Stored(&doc, !e.isCurrent && !a.isUnchanged)
+	}
+}
