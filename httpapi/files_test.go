@@ -12,7 +12,6 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -195,7 +194,7 @@ func TestUploadThatFailsHalfway(t *testing.T) {
 		}
 		return nil
 	}
-	p := n.want(t, 504, nil, "POST", filesPath+"?name=a.csv", records(3*write.FileBatchDocuments)).problem(t)
+	p := n.want(t, 504, nil, "POST", filesPath+"?name=a.csv", records(750)).problem(t)
 	if p.Outcome != contract.OutcomeUnknown || !strings.Contains(p.Detail, "500 of 750") || n.documentCount(t) != 500 {
 		t.Errorf("got %+v", p)
 	}

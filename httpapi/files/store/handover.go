@@ -23,6 +23,8 @@ type Handover struct {
 	leaving []string
 	// lending has changed files, from which texts may have moved here. Their additions are copied.
 	lending []string
+	// isRenamed is set if this file has the bytes of the one leaving file.
+	isRenamed bool
 	// parks is set if files have swapped names, and this one is stored before the file that takes its texts.
 	parks bool
 	// isForced is set if the sync holds nothing back.
@@ -39,6 +41,9 @@ func (h Handover) String() string {
 	}
 	for _, file := range h.lending {
 		lines = append(lines, "+"+file)
+	}
+	if h.isRenamed {
+		lines = append(lines, "=")
 	}
 	if h.parks {
 		lines = append(lines, "~")
@@ -63,6 +68,8 @@ func ParseHandover(text string) (h Handover) {
 			h.leaving = append(h.leaving, line[1:])
 		case strings.HasPrefix(line, "+"):
 			h.lending = append(h.lending, line[1:])
+		case line == "=":
+			h.isRenamed = true
 		case line == "~":
 			h.parks = true
 		case line == "!":
@@ -138,7 +145,12 @@ func (a *attempt) additionsFor(e *entry, text string) (added *additions, donor *
 		return added, nil
 	}
 	for _, file := range a.file.Handover.leaving {
-		for _, name := range []string{byID(id), byText(text)} {
+		names := []string{byID(id), byText(text)}
+		// An earlier reader may have made another text of the same bytes.
+		if suffix, ok := strings.CutPrefix(e.parsed.First.ID, a.Options.Prefix+a.file.Name); ok && a.file.Handover.isRenamed {
+			names = append(names, byID(a.Options.Prefix+file+suffix))
+		}
+		for _, name := range names {
 			if donor := a.takeDonor(file, name, e.owner); donor != nil {
 				a.claimed[donor] = true
 				return donor.added, donor // the replaced document had another text, which takes its additions along

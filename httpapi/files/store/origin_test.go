@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/files"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -22,11 +21,11 @@ func TestLinesAreRecordedOnlyIfThereIsRoom(t *testing.T) {
 		"too many":       {append(many, 12346), 100, ""},
 		"large metadata": {many, snippet.OldMetadataBytes - 1000, ""},
 	} {
-		item := files.Item{Lines: c.lines}
-		files.SetMetadata(&item.Doc, "note", strings.Repeat("x", c.metadataBytes))
-		(&Source{ID: "s", Tracked: true}).Origin(&item).AddTo(&item.Doc)
-		if got := OriginOf(&wire.Document{Metadata: item.Doc.Metadata}); got.Source != "s" || got.Lines != c.want {
-			t.Errorf("%s: the source is %q, and the lines are %.40q", name, got.Source, got.Lines)
+		doc := &files.Document{Lines: c.lines}
+		files.SetMetadata(&doc.First, "note", strings.Repeat("x", c.metadataBytes))
+		new(Source).Mark(doc, "a.md")
+		if got := OriginOf("", snippet.Owner{}, doc.First.Metadata); got.File != "a.md" || got.Lines != c.want {
+			t.Errorf("%s: the file is %q, and the lines are %.40q", name, got.File, got.Lines)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // overlaid returns the metadata of a document whose file has own, in an upload whose request has given.
@@ -16,7 +15,8 @@ func overlaid(t *testing.T, own, given string) string {
 	if err := json.Unmarshal([]byte(given), &fields); err != nil {
 		t.Fatal(err)
 	}
-	doc := wire.DocumentInput{Metadata: []byte(own)}
+	return strings.TrimSpace(string(NewOverlay(fields).Apply([]byte(own))))
+}
 	NewOverlay(fields).Apply(&doc)
 	return strings.TrimSpace(string(doc.Metadata))
 }

@@ -23,7 +23,10 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	nodetest.EnableUploads()
+	goleak.VerifyTestMain(m)
+}
 
 // newFolder returns a folder that is imported in the test's own process.
 func newFolder(t *testing.T, base, collection, dir string) *foldertest.Folder {

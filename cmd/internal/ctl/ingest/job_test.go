@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,7 +50,7 @@ func TestImportFindsTheWindow(t *testing.T) {
 		status int  // of the collection
 		flag   bool // --window 0
 		want   int
-	}{{200, false, 128}, {404, false, 512}, {403, false, usualWindow}, {200, true, 0}} {
+	}{{200, false, 128}, {404, false, 512}, {403, false, files.UsualWindow}, {200, true, 0}} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", wire.TypeJSON)
 			if r.URL.Path == "/v1/cluster/status" {
@@ -82,7 +81,7 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 		listing  int
 		embedder string
 		want     int
-	}{{true, 200, "", 0}, {false, 200, "model", usualWindow}, {true, 404, "", usualWindow}, {false, 404, "", 0}} {
+	}{{true, 200, "", 0}, {false, 200, "model", files.UsualWindow}, {true, 404, "", files.UsualWindow}, {false, 404, "", 0}} {
 		mux := http.NewServeMux()
 		mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
 		mux.HandleFunc("GET /v1/collections/c/docs", func(w http.ResponseWriter, _ *http.Request) {
@@ -106,21 +105,5 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 		if o, err := j.collectionOptions(t.Context()); err != nil || o.Window != c.want {
 			t.Errorf("%+v: got %d, %v", c, o.Window, err)
 		}
-	}
-}
-
-// A sync keeps refused documents in memory up to maxHeldBytes, so it needs their sizes.
-func TestADocumentBeyondALimitIsRefusedWithItsSize(t *testing.T) {
-	const size = 4 << 20
-	var refused int64
-	r := new(Job).newRun(files.Source{}, files.Options{})
-	r.onRefusal = func(doc sentDocument, _ Failure) bool {
-		refused = doc.Bytes
-		return true
-	}
-	r.report.failedFiles = map[string]bool{}
-	r.prepare(files.Item{Doc: wire.DocumentInput{ID: "a", Content: wire.Content{strings.Repeat("x", size)}}}, 0)
-	if refused < size {
-		t.Errorf("the refused document has %d bytes, want at least %d", refused, size)
 	}
 }

@@ -18,7 +18,7 @@ func TestNoFileReplacesAnotherSourcesText(t *testing.T) {
 	run("two tables", func(f *foldertest.Folder) {
 		f.Write("tickets.csv", "id,text\n1,refund\n2,invoice\n", "products.csv", "id,text\n3,toaster\n1,kettle\n")
 		file(f, "tickets.csv").Run("2 0 0 0")
-		mark := fmt.Sprintf(`{"_import":{"file":"tickets.csv","folder":%q}`, f.Dir)
+		mark := fmt.Sprintf(`"file":"tickets.csv","folder":%q`, f.Dir)
 		wantText(f.T, string(f.Documents()[0].Metadata), mark)
 		for _, flags := range [][]string{nil, {"--sync"}, {"--sync", "--force"}} {
 			messages := file(f, "products.csv").Run("0 0 0 1", flags...)
@@ -46,16 +46,16 @@ func TestNoFileReplacesAnotherSourcesText(t *testing.T) {
 		f.Write("README.md", "One", "LICENSE.md", "Free")
 		other.Write("README.md", "Two", "LICENSE.md", "Free", "o.md", "O")
 		f.Run("2 0 0 0")
-		other.Run("2 0 0 1")
+		other.Run("1 0 0 2")
 		f.Want("LICENSE.md=Free README.md=One o.md=O")
-		other.Run("3 0 0 0", "--source", f.Dir)
+		other.Run("1 2 0 0", "--source", f.Dir)
 		f.Want("LICENSE.md=Free README.md=Two o.md=O")
 	})
 
-	run("an export and the API pass", func(f *foldertest.Folder) {
+	run("an export passes", func(f *foldertest.Folder) {
 		f.Write("a.md", "A", "e.ndjson", `{"id":"a.md","snippets":[{"content":"exported"}]}`)
 		nodetest.Request(f.T, "PUT", f.URL()+"/docs/a.md", `{"content":"typed"}`)
-		file(f, "a.md").Run("1 0 0 0")
+		file(f, "a.md").Run("0 0 0 1")
 		file(f, "e.ndjson").Run("1 0 0 0")
 		f.Want("a.md=exported")
 	})
@@ -64,7 +64,7 @@ func TestNoFileReplacesAnotherSourcesText(t *testing.T) {
 		f.Write("m.csv", "id,text\n1,middle\n")
 		f.Run("1 0 0 0")
 		f.Write("a.csv", "id,text\n1,first\n")
-		f.Run("2 0 0 0")
+		f.Run("1 1 0 0")
 		f.Write("a.csv", "", "m.csv", "", "z.csv", "id,text\n1,last\n")
 		f.Run("1 0 0 0")
 		f.Want("1=middle a.csv#1=first z.csv#1=last")
@@ -98,9 +98,9 @@ func TestNoFileReplacesAnotherSourcesText(t *testing.T) {
 				f.Patch(fmt.Sprint("t.csv:", i), earlier)
 			}
 			f.Write("t.csv", foldertest.NumberedRows(1, 3), "own.csv", "id,text\na,one\n")
-			f.Run("4 0 1 0")
+			f.Run(map[bool]string{true: "0 4 1 0", false: "3 1 1 0"}[earlier == ""])
 			f.Write("t.csv", foldertest.NumberedRows(1, 2))
-			file(f, "t.csv").Run("1 0 1 0", "--continue-from", "3")
+			file(f, "t.csv").Run("0 2 1 0")
 			f.Want("a=one b=two t.csv:1=row 1. t.csv:2=row 2.")
 		})
 	}

@@ -70,15 +70,14 @@ func TestSyncOfAFolder(t *testing.T) {
 		nodetest.Request(t, "PUT", f.URL()+"/docs/c.md", `{"content":"old","metadata":{"path":"c.md"}}`)
 		nodetest.Request(t, "PUT", f.URL()+"/docs/x.md", `{"content":"X","metadata":{"path":"x.md"}}`)
 		other.Run("2 0 0 0")
-		f.Run("2 0 0 1", "--sync")
-		f.Run("0 2 0 1", "--sync")
-		f.Want("a.md=other b.md=typed b.md~=B c.md=C o.md=O x.md=X")
+		f.Run("0 0 0 3", "--sync")
+		f.Want("a.md=other b.md=typed c.md=old o.md=O x.md=X")
 		other.Run("2 0 0 0", "--sync", "--prefix", "p/")
 		other.Write("a.md", "", "o.md", "")
 		other.Run("0 0 2 0", "--sync", "--force")
-		f.Write("b.md", "")
-		f.Run("1 1 1 0", "--sync")
-		f.Want("a.md=A b.md=typed c.md=C p/a.md=other p/o.md=O x.md=X")
+		f.Write("b.md", "", "c.md", "old") // an equal document is taken over
+		f.Run("2 0 0 0", "--sync")
+		f.Want("a.md=A b.md=typed c.md=old p/a.md=other p/o.md=O x.md=X")
 	})
 
 	t.Run("doesn't take a folder for another one that has the same names", func(t *testing.T) {

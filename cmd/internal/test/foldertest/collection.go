@@ -1,22 +1,40 @@
 package foldertest
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path"
+	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // URL returns the address of the collection.
 func (f *Folder) URL() string { return f.Base + "/v1/collections/" + f.Collection }
+
+// Request sends a request for a path below the collection, and fails the test unless it succeeds.
+func (f *Folder) Request(method, path, body string) []byte {
+	f.T.Helper()
+	return nodetest.Request(f.T, method, f.URL()+path, body, f.header()...)
+}
+
+func (f *Folder) header() []string {
+	if f.Token == "" {
+		return nil
+	}
+	return []string{"Authorization", "Bearer " + f.Token}
+}
 
 // Texts returns the documents as "id=text", sorted by id. A suffix that makes an id unique is shortened to "~".
 func (f *Folder) Texts() string {
@@ -54,7 +72,11 @@ func (f *Folder) Documents() (all []wire.Document) {
 		if cursor != "" {
 			query += "&cursor=" + url.QueryEscape(cursor)
 		}
-		page := nodetest.Decode[wire.DocumentList](f.T, nodetest.Request(f.T, "GET", f.URL()+query, ""))
+		status, body := nodetest.Send(f.T, "GET", f.URL()+query, "", f.header()...)
+		if status != http.StatusOK && status != http.StatusNotFound {
+			f.T.Fatalf("%d: %s", status, body)
+		}
+		page := nodetest.Decode[wire.DocumentList](f.T, body)
 		all, cursor = append(all, page.Items...), page.NextCursor
 	}
 	return all
@@ -81,17 +103,17 @@ func (f *Folder) Has(text string, want int) {
 
 // Quota sets the collection's quota, given as the members of a JSON object.
 func (f *Folder) Quota(format string, args ...any) {
-	nodetest.Request(f.T, "PUT", f.URL(), `{"quota":{`+fmt.Sprintf(format, args...)+`}}`)
+	f.Request("PUT", "", `{"quota":{`+fmt.Sprintf(format, args...)+`}}`)
 }
 
 // Usage returns the usage of the first owner.
 func (f *Folder) Usage() wire.Usage {
-	return nodetest.Decode[wire.UsageList](f.T, nodetest.Request(f.T, "GET", f.URL()+"/usage", "")).Items[0]
+	return nodetest.Decode[wire.UsageList](f.T, f.Request("GET", "/usage", "")).Items[0]
 }
 
 // Patch merges JSON into a document's metadata.
 func (f *Folder) Patch(id, metadata string) {
-	nodetest.Request(f.T, "PATCH", f.URL()+"/docs/"+url.PathEscape(id), `{"metadata":`+metadata+`}`)
+	f.Request("PATCH", "/docs/"+url.PathEscape(id), `{"metadata":`+metadata+`}`)
 }
 
 // WantField checks the values of a metadata field, given as "id=value", sorted by id.
@@ -108,24 +130,66 @@ func (f *Folder) WantField(name, want string) {
 	}
 }
 
-// AsReleased makes the documents look as if an earlier release had imported them. It removes the metadata fields
-// _import.inode and _import.fields, which that release didn't write.
-func (f *Folder) AsReleased() {
-	nodetest.Request(f.T, "PATCH", f.URL()+"/docs?filter="+url.QueryEscape(`{"_import.source":{"$exists":true}}`),
-		`{"metadata":{"_import":{"inode":null,"fields":null}}}`)
+// uploadParameters ends the hash of a file that a node of 9011f32 has stored with default parameters.
+const uploadParameters = "B35_DAKg"
+
+// AsReleased gives the documents the origins that 9011f32 would have written, by an upload or else by snipctl. The
+// files must be as they were imported.
+func (f *Folder) AsReleased(byUpload bool) {
+	listing, err := files.List(f.Dir, files.Options{})
+	f.must(err)
+	stored := f.Documents()
+	for _, file := range listing.Files {
+		byText := map[string]*files.Document{}
+		for item := range file.Read(files.Options{InFolder: true}).Items {
+			doc, err := item.Divide()
+			f.must(err)
+			byText[strings.Join(doc.Texts(), "\n")+"\n"] = &doc
+		}
+		for _, doc := range stored {
+			if OriginOf(doc).File != file.Path {
+				continue
+			}
+			origin := map[string]any{"for": nil, "doc": nil, "text": nil, "sum": nil, "inode": ""}
+			switch hashes := new(files.Options).EarlierHashes(file.Path, file.Open); {
+			case byUpload:
+				origin["hash"] = fmt.Sprintf("%.8x%s", sha256.Sum256(f.read(file)), uploadParameters)
+				origin["documents"] = len(byText)
+			case hashes != nil:
+				origin["hash"] = hashes[0]
+			default:
+				origin["hash"] = byText[TextOfDocuments(doc)].EarlierHashes(doc.ID)[1]
+			}
+			patch, _ := json.Marshal(map[string]any{"_import": origin}) // strings and numbers always encode
+			f.Patch(doc.ID, string(patch))
+		}
+	}
 }
 
-// RefusingBatch returns a copy of f that reaches the node through a proxy. The proxy refuses the nth batch request and
-// all later ones.
-func (f *Folder) RefusingBatch(n int32) *Folder {
+// RefusingWrite returns a copy of f that reaches the node through a proxy. The proxy refuses the nth write of an import
+// and all later ones.
+func (f *Folder) RefusingWrite(n int32) *Folder {
+	var writes atomic.Int32
+	return f.behindProxy(func() bool { return writes.Add(1) < n })
+}
+
+// BeforeFirstWrite returns a copy of f whose proxy calls act before it passes on the first write of an import.
+func (f *Folder) BeforeFirstWrite(act func()) *Folder {
+	var once sync.Once
+	return f.behindProxy(func() bool {
+		once.Do(act)
+		return true
+	})
+}
+
+func (f *Folder) behindProxy(mayWrite func() bool) *Folder {
 	node, _ := url.Parse(f.Base) // the URL is valid, because the test has already used it
-	var batches atomic.Int32
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if strings.HasSuffix(r.URL.Path, "/batch") && batches.Add(1) >= n {
+		if r.Method == http.MethodPost && slices.Contains([]string{"batch", "files", "sync"}, path.Base(r.URL.Path)) &&
+			!mayWrite() {
 			w.WriteHeader(http.StatusForbidden)
 			return
 		}
-		_ = http.NewResponseController(w).EnableFullDuplex() // an import responds while it reads
 		httputil.NewSingleHostReverseProxy(node).ServeHTTP(w, r)
 	}))
 	f.T.Cleanup(proxy.Close)

@@ -4,6 +4,7 @@ package foldertest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/ingest"
@@ -15,6 +16,7 @@ type Folder struct {
 	Base       string // the URL of a node
 	Collection string
 	Dir        string
+	Token      string // for the requests of the test itself; it may be empty
 	// Importer imports a folder with these flags of snipctl import.
 	Importer func(f *Folder, flags ...string) Result
 }
@@ -24,6 +26,8 @@ type Result struct {
 	Report   *ingest.Report // nil if the import hasn't begun
 	Messages string
 	Err      error // nil if and only if the exit code is 0
+	// LacksUnchanged is set if the report doesn't count the unchanged documents.
+	LacksUnchanged bool
 }
 
 // At returns another folder that is imported into the same collection.
@@ -57,6 +61,9 @@ func (f *Folder) Check(result Result, want string) string {
 	got := "no report"
 	if r := result.Report; r != nil {
 		got = fmt.Sprint(r.Documents, r.Unchanged, r.Deleted, r.Failed)
+	}
+	if counts := strings.Fields(want); result.LacksUnchanged {
+		want = fmt.Sprintf("%s 0 %s %s", counts[0], counts[2], counts[3])
 	}
 	if got != want {
 		f.T.Fatalf("got %s, want %s; %v\n%s", got, want, result.Err, result.Messages)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/server/node"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/httpapi/files/sandbox"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -48,6 +49,18 @@ const version = "unknown"
 // drainTime keeps a stop from waiting for the test's idle connections.
 const drainTime = time.Millisecond
 
+// parserCommand is node.Options.ParserCommand, or nil.
+var parserCommand []string
+
+// EnableUploads lets the nodes parse files, in child processes of the test's own program. Call it first in TestMain.
+func EnableUploads() {
+	const argument = "parse-files"
+	if len(os.Args) == 2 && os.Args[1] == argument {
+		os.Exit(sandbox.Main())
+	}
+	parserCommand = []string{os.Args[0], argument}
+}
+
 // Run runs a node until the context ends or the node fails.
 func Run(ctx context.Context, config *node.Config, log io.Writer) error {
 	config.DrainTime = drainTime
@@ -69,7 +82,7 @@ func StartWithClock(
 	ctx, cancel := context.WithCancel(context.Background())
 	started := make(chan func() error, 1)
 	ended := make(chan error, 1)
-	o := node.Options{Version: version, Log: log, Now: now}
+	o := node.Options{Version: version, Log: log, Now: now, ParserCommand: parserCommand}
 	o.Started = func(groupReady func() error) { started <- groupReady }
 	go func() { ended <- node.Run(ctx, config, o) }()
 	stop = func() error {
