@@ -30,20 +30,31 @@ func (e *QuotaError) Error() string {
 // It first checks that the quota has room for all parts, and then writes them last to first. A longer version grows at
 // its end, so the new parts come before those that replace one. If a part is refused all the same, the new ones are
 // deleted again. A replaced part can't be restored, which Result.Mixture then says.
-func (a *attempt) writeLong(ctx context.Context, parts []*entry) error {
-	lastToFirst := slices.Clone(parts)
-	slices.Reverse(lastToFirst)
-	failure, err := a.forecast(ctx, lastToFirst)
+func (a *attempt) writeLong(ctx context.Context, p piece) error {
+	parts := p.entries
+	order := slices.Clone(parts)
+	slices.Reverse(order)
+	names := map[*entry]string{}
+	for _, e := range order {
+		names[e] = a.nextStep()
+	}
+	failure, err := a.forecast(ctx, order, nil)
+	if failure != nil && p.isLast && !a.hasFailures && len(a.stale) > 0 {
+		// A version with fewer parts may fit only if the stored one's last parts are deleted and its first ones shrink.
+		order = parts
+		if failure, err = a.forecast(ctx, order, a.stale); failure == nil && err == nil {
+			err = a.deleteStale(ctx, "room")
+		}
+	}
 	var created []string
 	isStored := map[*entry]bool{}
 	isMixed := false
-	for _, e := range lastToFirst {
-		name := a.nextStep()
+	for _, e := range order {
 		if failure != nil || err != nil {
-			continue
+			break
 		}
 		var outcome Outcome
-		outcome, err = a.step(ctx, name, []*entry{e}, nil)
+		outcome, err = a.step(ctx, names[e], []*entry{e}, nil)
 		switch {
 		case outcome.Refusal != nil && !e.isCurrent:
 			failure = outcome.Refusal.Err
@@ -92,10 +103,10 @@ func (a *attempt) undo(ctx context.Context, keys []string) error {
 	return err
 }
 
-// forecast returns the refusal that one of the parts would get from the quota, or nil. The state machine checks a quota
-// write by write, and refuses only a write that adds to a resource. The forecast is no reservation: another client may
-// take the room meanwhile.
-func (a *attempt) forecast(ctx context.Context, parts []*entry) (refusal, _ error) {
+// forecast returns the refusal that one of the parts would get from the quota after some documents are deleted, or
+// nil. The state machine checks a quota write by write, and refuses only a write that adds to a resource. The forecast
+// is no reservation: another client may take the room meanwhile.
+func (a *attempt) forecast(ctx context.Context, parts []*entry, deleted []*stored) (refusal, _ error) {
 	owner := parts[0].owner
 	isLimited := a.OwnersToken || !owner.IsZero() && snippet.ValidateOwner("owner", owner) == nil
 	if len(parts) == 1 || !isLimited { // a single document is refused whole anyway
@@ -105,7 +116,20 @@ func (a *attempt) forecast(ctx context.Context, parts []*entry) (refusal, _ erro
 	if err != nil || limit == (Usage{}) {
 		return nil, err
 	}
-	var documents, bytes int64 // what the parts so far add
+	var documents, bytes int64 // what the writes so far add
+	var keys []string
+	for _, d := range deleted {
+		if a.isOneOwner(d.owner, owner) {
+			keys = append(keys, d.key)
+		}
+	}
+	err = a.read(ctx, keys, true, func(doc *Document) {
+		documents--
+		bytes -= quotaBytes(snippet.DocumentID(doc.Key), doc.Title, doc.Metadata, doc.Texts)
+	})
+	if err != nil {
+		return nil, err
+	}
 	for _, e := range parts {
 		if e.isCurrent || len(e.changes) == 0 {
 			continue
@@ -122,7 +146,7 @@ func (a *attempt) forecast(ctx context.Context, parts []*entry) (refusal, _ erro
 		documents += addedDocuments
 		bytes += addedBytes
 		if addedDocuments > 0 && limit.Documents > 0 && int64(used.Documents)+documents > int64(limit.Documents) {
-			return &QuotaError{"documents", limit.Documents, used.Documents, uint64(documents)}, nil
+			return &QuotaError{"documents", limit.Documents, used.Documents, uint64(max(documents, 1))}, nil
 		}
 		if addedBytes > 0 && limit.Bytes > 0 && int64(used.Bytes)+bytes > int64(limit.Bytes) {
 			return &QuotaError{"bytes", limit.Bytes, used.Bytes, uint64(max(bytes, addedBytes))}, nil

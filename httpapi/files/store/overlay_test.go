@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-
 )
 
 // overlaid returns the metadata of a document whose file has own, in an upload whose request has given.
@@ -16,9 +15,6 @@ func overlaid(t *testing.T, own, given string) string {
 		t.Fatal(err)
 	}
 	return strings.TrimSpace(string(NewOverlay(fields).Apply([]byte(own))))
-}
-	NewOverlay(fields).Apply(&doc)
-	return strings.TrimSpace(string(doc.Metadata))
 }
 
 func TestTheRequestsMetadataReplacesEverySpellingOfItsPaths(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"hash/crc32"
+	"math/bits"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,6 +73,7 @@ type tableRow struct {
 	position int
 	// hashes has the keys by which a stored row is sought, the closest match first.
 	hashes [3]string
+	words  wordSet
 	former *stored
 }
 
@@ -107,15 +110,19 @@ func (a *attempt) numberRows(ctx context.Context) error {
 	position := 0
 	for doc, err := range a.file.Documents {
 		if stem, _ := splitNumber(doc.First.ID); err == nil && tables[stem] != nil && a.isNumbered(doc) {
-			hashes := a.rowHashes(a.docHash(doc), textHash(doc.Texts()), a.ownerOf(doc))
-			tables[stem].rows = append(tables[stem].rows, tableRow{position: position, hashes: hashes})
+			texts := doc.Texts()
+			r := tableRow{position: position, words: wordsOf(texts)}
+			r.hashes = a.rowHashes(a.docHash(doc), textHash(texts), a.ownerOf(doc))
+			tables[stem].rows = append(tables[stem].rows, r)
 		}
 		position++
 	}
 	a.rows = make([]row, position)
 	for _, t := range tables {
 		a.matchContents(t)
-		a.fillGaps(t)
+		if err := a.fillGaps(ctx, t); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -148,7 +155,7 @@ func (a *attempt) matchContents(t *table) {
 }
 
 // fillGaps gives each of the table's rows its id. A gap is a run of rows that matchContents hasn't found.
-func (a *attempt) fillGaps(t *table) {
+func (a *attempt) fillGaps(ctx context.Context, t *table) error {
 	// If nothing is left of a table, another one has taken its name. Its rows take the numbers, but not the additions.
 	isAnother := len(t.isTaken) == 0 && len(t.stored) > 1
 	next := 0     // the index of the stored row after the last one that was matched
@@ -172,11 +179,14 @@ func (a *attempt) fillGaps(t *table) {
 		if end := slices.IndexFunc(edited, func(d *stored) bool { return t.isTaken[d] }); end >= 0 {
 			edited = edited[:end]
 		}
-		if len(edited) > size && !isAnother { // rows are deleted too, and nothing tells which
-			edited = nil
+		if !isAnother && len(edited) != size {
+			var err error
+			if edited, err = a.pairEdits(ctx, rows[:size], edited); err != nil {
+				return err
+			}
 		}
 		for i, r := range rows[:size] {
-			if i < len(edited) {
+			if i < len(edited) && edited[i] != nil {
 				d := edited[i]
 				t.isTaken[d] = true
 				a.rows[r.position] = row{id: d.id(), former: d, rank: d.rank, isUnrelated: isAnother}
@@ -193,4 +203,82 @@ func (a *attempt) fillGaps(t *table) {
 		}
 		rows = rows[size:]
 	}
+	return nil
+}
+
+// maxPairs bounds the comparisons in one gap.
+const maxPairs = 10_000
+
+// pairEdits returns the earlier version of each row of a gap, or nil, if rows were also inserted or deleted there. The
+// order alone can't tell them apart, so where additions are at stake, each row must share more words with its earlier
+// version than either does with any other.
+func (a *attempt) pairEdits(ctx context.Context, rows []tableRow, candidates []*stored) ([]*stored, error) {
+	var inOrder []*stored
+	if len(rows) > len(candidates) { // most often, the further rows are appended
+		inOrder = candidates
+	}
+	hasAdditions := func(d *stored) bool { return d.added != nil }
+	if len(rows)*len(candidates) > maxPairs || !slices.ContainsFunc(candidates, hasAdditions) {
+		return inOrder, nil
+	}
+	keys := make([]string, len(candidates))
+	for i, d := range candidates {
+		keys[i] = d.key
+	}
+	words := map[string]wordSet{}
+	if err := a.read(ctx, keys, true, func(doc *Document) { words[doc.Key] = wordsOf(doc.Texts) }); err != nil {
+		return nil, err
+	}
+	similarity := func(row, candidate int) float64 { return rows[row].words.similarity(words[candidates[candidate].key]) }
+	var paired []*stored
+	for i := range rows {
+		best := bestOf(len(candidates), func(candidate int) float64 { return similarity(i, candidate) })
+		if best >= 0 && bestOf(len(rows), func(row int) float64 { return similarity(row, best) }) == i {
+			paired = append(paired, make([]*stored, i-len(paired))...)
+			paired = append(paired, candidates[best])
+		}
+	}
+	if paired == nil {
+		return inOrder, nil
+	}
+	return paired, nil
+}
+
+// bestOf returns the index below n with the highest positive score, or -1 if there is no single one.
+func bestOf(n int, score func(int) float64) int {
+	best, highest := -1, 0.0
+	for i := range n {
+		if s := score(i); s > highest {
+			best, highest = i, s
+		} else if s == highest {
+			best = -1
+		}
+	}
+	return best
+}
+
+// wordSet is a Bloom filter of the first words of a row, with one hash function.
+type wordSet [4]uint64
+
+func wordsOf(texts []string) (set wordSet) {
+	const enough = 100 // more would fill the set
+	n := 0
+	for word := range strings.FieldsSeq(strings.Join(texts[:min(len(texts), 2)], " ")) {
+		bit := uint8(crc32.ChecksumIEEE([]byte(word)))
+		set[bit/64] |= 1 << (bit % 64)
+		if n++; n == enough {
+			break
+		}
+	}
+	return set
+}
+
+// similarity is the Jaccard index.
+func (s wordSet) similarity(other wordSet) float64 {
+	both, either := 0, 0
+	for i := range s {
+		both += bits.OnesCount64(s[i] & other[i])
+		either += bits.OnesCount64(s[i] | other[i])
+	}
+	return float64(both) / float64(max(either, 1))
 }

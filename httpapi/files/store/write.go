@@ -50,7 +50,7 @@ func (a *attempt) write(ctx context.Context) error {
 		}
 		switch {
 		case len(piece.entries) > 0 && isLarge(piece.entries[0].parsed):
-			err = a.writeLong(ctx, piece.entries)
+			err = a.writeLong(ctx, piece)
 		case piece.isLast && !a.hasFailures && len(a.overQuota) == 0:
 			hasMore, err = a.writeLast(ctx, piece.entries)
 		default:
@@ -73,9 +73,15 @@ func (a *attempt) write(ctx context.Context) error {
 	if !hasMore {
 		return nil
 	}
-	deleted, changed, err := a.delete(ctx, a.stepName("delete", 0)+".", a.stale)
+	return a.deleteStale(ctx, "delete")
+}
+
+// deleteStale deletes the stale documents that are left, in steps of this kind.
+func (a *attempt) deleteStale(ctx context.Context, kind string) error {
+	deleted, changed, err := a.delete(ctx, a.stepName(kind, 0)+".", a.stale)
 	a.Deleted += deleted
 	a.Stale += changed
+	a.stale = nil
 	return err
 }
 

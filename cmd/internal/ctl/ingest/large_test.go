@@ -53,6 +53,6 @@ func TestImportOfATextThatIsContinued(t *testing.T) {
 
 	f.Write("big.txt", "Big no more")
 	f.Dir = filepath.Join(f.Dir, "big.txt")
-	wantText(t, f.Run("1 0 1 0", plain...), "continued a text that is shorter now")
+	f.Run("1 0 1 0", plain...)
 	f.Want("big.txt=Big no more")
 }

@@ -37,12 +37,13 @@ func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
 			flags = append(flags, "--force-owner")
 			f.Write("a.jsonl", exportLine("a", "team", "one"))
 			wantText(f.T, importFolder(f, flags...).Messages, "stored under agent/guest")
-			wantOwnedTexts(f, "guest:one team:one team:two")
+			want := map[string]string{wire.IDsGlobal: "", wire.IDsPerOwner: "guest:one "}[ids] + "team:one team:two"
+			wantOwnedTexts(f, want)
 
 			f.Write("a.jsonl", exportLine("a", "team", "three")+"\n"+exportLine("a", "guest", "four"))
-			wantText(f.T, importFolder(f, flags...).Messages, "nothing is imported", "collide")
-			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages, "nothing is imported")
-			wantOwnedTexts(f, "guest:one team:one team:two")
+			wantText(f.T, importFolder(f, flags...).Messages, "nothing of the file is stored", "collide")
+			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages, "nothing of the file is stored")
+			wantOwnedTexts(f, want)
 		})
 	}
 }

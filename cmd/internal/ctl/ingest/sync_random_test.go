@@ -154,8 +154,9 @@ func (r *randomFolder) relocate() {
 
 // isInDoubt reports whether a sync can't know that the file from which f was stored is gone.
 func (r *randomFolder) isInDoubt(f *randomFile) bool {
-	mayReplace := func(other *randomFile) bool {
-		return !other.deleted && other.unreadable && path.Ext(other.name) == ".csv" && path.Ext(f.name) == ".csv"
+	mayReplace := func(other *randomFile) bool { // it is new, and can't be stored
+		isRefused := other.unreadable || r.limited && !other.current
+		return !other.deleted && isRefused && path.Ext(other.name) == path.Ext(f.name)
 	}
 	return r.unmounted || slices.ContainsFunc(r.files, mayReplace)
 }

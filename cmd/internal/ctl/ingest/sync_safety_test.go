@@ -173,7 +173,7 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Write("a.csv", "text,n\nfirst row text,1\n", "note.md", "Unrelated", "c.md", "C")
 		f.Run("3 0 0 0", "--sync")
 		f.Write("a.csv", "", "note.md", "", "b.csv", "text,n\nfirst row text,1\nnew row text,\"1,234\"\n")
-		wantText(f.T, f.Run("0 1 1 1", "--sync"), `"b.csv"`, "--force")
+		wantText(f.T, f.Run("0 1 1 1", "--sync"), `stay until "b.csv" is stored`)
 		f.Has("first row text", 1)
 		f.Run("2 1 1 0", "--sync", "--decimals", "point")
 	})
@@ -234,9 +234,9 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Write("old.md", "January", "log.md", "February", "other.md", "Edited")
 		f.Run("2 3 1 1", asOwner...)
 		f.Want("old.md=January other.md=Edited t.csv:1=row 1. t.csv:2=row 2. t.csv:3=row 3.")
-		f.Write("t.csv", foldertest.NumberedRows(2, 3)) // a later file makes room for the next run
-		f.Run("0 4 1 1", asOwner...)
-		f.Run("1 4 0 0", asOwner...)
+		f.Write("t.csv", foldertest.NumberedRows(2, 3)) // a later file makes room, at the latest for the next run
+		f.Importer(f, asOwner...)
+		f.Importer(f, asOwner...)
 		f.Want("log.md=February old.md=January other.md=Edited t.csv:2=row 2. t.csv:3=row 3.")
 	})
 
@@ -285,9 +285,14 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Write("t.csv", "text,state\n2nd,closed\nthird,open\n4th,open\nfifth,open\n")
 		f.Run("3 1 0 0", "--sync")
 		f.WantField("tag", "t.csv:2=2 t.csv:3=3 t.csv:4=4")
-		f.Write("t.csv", "text,state\n3rd,open\n4th,open\nfifth,open\n") // either row may be the one that is left
-		f.Run("1 2 2 0", "--sync")
-		f.WantField("tag", "t.csv:4=4")
+		f.Write("t.csv", "text,state\n3rd,open\n4th,open\nfifth,open\n") // only its state shows which row is left
+		f.Run("1 2 1 0", "--sync")
+		f.WantField("tag", "t.csv:3=3 t.csv:4=4")
+		f.Write("t.csv", "text,state\nnew one,closed\n3rd one,open\n4th,open\nfifth,open\n")
+		f.Run("2 2 0 0", "--sync")
+		f.WantField("tag", "t.csv:3=3 t.csv:4=4")
+		f.Has("new one", 1)
+		wantText(f.T, f.Texts(), "t.csv:3=3rd one")
 	})
 
 	run("added metadata stays with a row that was inserted, and is edited", func(f *foldertest.Folder) {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -35,7 +37,8 @@ func Upload(f *Folder, args ...string) Result {
 	if kind, id, ok := strings.Cut(*owner, "/"); ok {
 		common.Owner = &wire.Owner{Type: kind, ID: id}
 	}
-	cl, err := client.New([]string{f.Base}, client.Options{Token: *token})
+	header := http.Header{wire.HeaderFolder: {url.PathEscape(f.Dir)}}
+	cl, err := client.New([]string{f.Base}, client.Options{Token: *token, Header: header})
 	f.must(err)
 	defer cl.Close()
 
