@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,8 +19,10 @@ const (
 	byField = "&owner_field=owner.id"
 )
 
-// withMark adds to metadata what the upload of f.jsonl records.
-func withMark(metadata string) string { return `{"_import":{"file":"f.jsonl"},` + metadata[1:] }
+var origin = regexp.MustCompile(`"_import":\{[^}]*\},?`)
+
+// withoutOrigin removes from metadata what an upload records of its file.
+func withoutOrigin(metadata []byte) string { return origin.ReplaceAllString(string(metadata), "") }
 
 func zipped(t *testing.T, name, content string) string {
 	t.Helper()
@@ -159,11 +162,11 @@ func TestTheMetadataAndExpiryOfAnUploadWinOverTheFiles(t *testing.T) {
 	n.upload(t, "name=f.jsonl&sync=true&expires_at=2990-01-01T00:00:00Z&metadata="+metadata,
 		`{"id":"a","content":"x","expires_at":"2999-01-01T00:00:00Z","metadata":{"access":{"all":true},"z":1}}
 		{"id":"b","text":"y","readers":["all"],"z":1}`)
-	want := withMark(`{"_upload":"f.jsonl","access":{"hr":true},"n":18446744073709551615,"readers":null,"z":1}`)
+	want := `{"access":{"hr":true},"n":18446744073709551615,"readers":null,"z":1}`
 	for _, id := range []string{"a", "b"} {
 		var doc wire.Document
 		n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/"+id, "")
-		if string(doc.Metadata) != want || doc.ExpiresAt == nil || doc.ExpiresAt.Year() != 2990 {
+		if withoutOrigin(doc.Metadata) != want || doc.ExpiresAt == nil || doc.ExpiresAt.Year() != 2990 {
 			t.Errorf("%s has %s, and expires at %v", id, doc.Metadata, doc.ExpiresAt)
 		}
 	}
@@ -229,7 +232,7 @@ func TestTheMetadataOfAnUploadWinsInEverySpellingOfAPath(t *testing.T) {
 		n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a", "")
 		var public wire.DocumentList
 		n.want(t, 200, &public, "GET", "/v1/collections/c/docs?filter="+url.QueryEscape(`{"acl.pub":true}`), "")
-		if string(doc.Metadata) != withMark(tt.want) || len(public.Items) > 0 {
+		if withoutOrigin(doc.Metadata) != tt.want || len(public.Items) > 0 {
 			t.Errorf("%+v: stored %s, and the filter finds %d", tt, doc.Metadata, len(public.Items))
 		}
 	}

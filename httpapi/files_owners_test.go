@@ -58,9 +58,6 @@ func (n *node) storeAsReleased(t *testing.T, rows, metadata string) {
 	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`)
 }
 
-// inDoubt is a part of the note about documents that may be from another uploader's file.
-const inDoubt = "may be another uploader's file"
-
 //test:long
 func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 	const (
@@ -74,7 +71,6 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		firstQuery, first, secondQuery, second string
 		want                                   string
 		deleted                                int
-		note                                   string
 	}{
 		{
 			name: "rows with ids", settings: global,
@@ -86,12 +82,12 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			first: "ann/a bob/a", second: "bob/a", want: "bob/a", deleted: 1,
 		},
 		{
-			name: "a number goes to another owner's row", settings: perOwner,
-			first: "ann bob", second: "bob", want: "bob/f.jsonl:1", deleted: 2,
+			name: "a row keeps its number and its owner", settings: perOwner,
+			first: "ann bob", second: "bob", want: "bob/f.jsonl:2", deleted: 1,
 		},
 		{
-			name: "a row that names no owner keeps its owner", settings: global,
-			first: "ann/a bob/b", second: "-/a bob/b", want: "ann/a bob/b",
+			name: "a row gets another owner, or none", settings: global,
+			first: "ann/a bob/b", second: "-/a eve/b", want: "-/a eve/b",
 		},
 		{
 			name: "a new row takes the room of a deleted one", settings: `{"quota":{"documents":1}}`,
@@ -99,25 +95,11 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 		},
 		{
 			name: "a file without owners leaves an owner's file", settings: perOwner,
-			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b", note: inDoubt,
+			firstQuery: asAnn, first: "-/a -/b", second: "-/a", want: "-/a ann/a ann/b",
 		},
 		{
 			name: "an owner's upload leaves the rows of another uploader", settings: perOwner,
 			first: "bob/a eve/c", secondQuery: asAnn + byField, second: "bob/b", want: "bob/a bob/b eve/c",
-		},
-		{
-			name: "a row has the number of one in its owner's own file", settings: perOwner,
-			firstQuery: asAnn, first: "- - - -", second: "bob ann",
-			want: "ann/f.jsonl:1 bob/f.jsonl:1 ann/f.jsonl:2 ann/f.jsonl:3 ann/f.jsonl:4", note: inDoubt,
-		},
-		{
-			name: "a row has an id of its owner's own file", settings: global,
-			firstQuery: asAnn, first: "-/a -/b", second: "ann/a", want: "ann/a ann/b", note: inDoubt,
-		},
-		{
-			name: "an owner's own file names another owner too", settings: global,
-			firstQuery: asAnn + byField, first: "-/a -/b bob/c", second: "ann/a bob/c",
-			want: "ann/a ann/b bob/c", note: inDoubt,
 		},
 		{
 			name: "an owner's upload leaves the owner's row in another file", settings: perOwner,
@@ -145,8 +127,7 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 			}
 			isAboutColumns := func(note string) bool { return strings.HasPrefix(note, "the columns became") }
 			notes := strings.Join(slices.DeleteFunc(got.Notes, isAboutColumns), "\n")
-			wrongNotes := !strings.Contains(notes, tt.note) || tt.note == "" && notes != ""
-			if got.Deleted != tt.deleted || got.Stale+got.Failed != 0 || wrongNotes {
+			if got.Deleted != tt.deleted || got.Stale+got.Failed != 0 || notes != "" {
 				t.Errorf("got %+v", got)
 			}
 		})
@@ -158,68 +139,34 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 //
 //test:long
 func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
-	const file = "name=f.jsonl"
-	withSync := func(t *testing.T, n *node, rows string) { n.upload(t, file+"&sync=true", ownedRows(rows)) }
-	as5a00bf7 := func(t *testing.T, n *node, rows string) { // it writes the mark, but not the uploader
-		n.storeAsReleased(t, rows, `{"_upload":"f.jsonl"}`)
+	const file = "name=f.jsonl&sync=true"
+	now := func(t *testing.T, n *node, rows string) { n.upload(t, file, ownedRows(rows)) }
+	released := func(t *testing.T, n *node, rows string) {
+		n.storeAsReleased(t, rows, `{"_upload":"f.jsonl","_upload_by":""}`)
 	}
-	for name, store := range map[string]func(*testing.T, *node, string){"with sync": withSync, "5a00bf7": as5a00bf7} {
+	for name, store := range map[string]func(*testing.T, *node, string){"now": now, "307f70b": released} {
 		for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
 			t.Run(name+", "+ids, func(t *testing.T) {
 				n := startNode(t, nil)
 				n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"`+ids+`"}`)
-				n.upload(t, file+"&sync=true&owner_type=user&owner_id=bob", ownedRows("bob/x"))
-				n.upload(t, file+"&sync=true&owner_type=user&owner_id=eve", ownedRows("-/y"))
+				n.upload(t, file+"&owner_type=user&owner_id=bob", ownedRows("bob/x"))
+				n.upload(t, file+"&owner_type=user&owner_id=eve", ownedRows("-/y"))
 				store(t, n, "bob/a bob/b ann/c")
-				got := n.upload(t, file+"&sync=true", strings.ReplaceAll(ownedRows("bob/a"), "A row", "An edited row"))
-				if stored := n.ownersAndIDs(t); stored != "bob/a bob/x eve/y" {
-					t.Errorf("the collection has %s", stored)
-				}
-				if got.Deleted != 2 || len(got.Notes) != 1 || !strings.Contains(got.Notes[0], inDoubt+": 2;") {
-					t.Errorf("got %+v", got)
-				}
+				n.want(t, 409, nil, "POST", filesPath+"?"+file, ownedRows("bob/a bob/x"))
+				n.upload(t, file, strings.ReplaceAll(ownedRows("bob/a"), "A row", "An edited row"))
+				n.wantOwnersAndIDs(t, "bob/a bob/x eve/y")
 			})
 		}
 	}
 }
 
-func TestSyncFindsTheUnmarkedRowsOfOtherOwners(t *testing.T) {
+// Up to 307f70b, an upload without sync left no origin.
+func TestUnmarkedRowsAreTheFilesIfItStillHasOneOfThem(t *testing.T) {
 	n := startNode(t, nil)
-	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
-	n.upload(t, "name=f.jsonl&owner_type=user&owner_id=eve", ownedRows("- -"))
-	n.storeAsReleased(t, "ann ann bob", "{}")
-	if got := n.upload(t, "name=f.jsonl", ownedRows("ann")); got.Deleted != 2 {
-		t.Errorf("without sync: %+v", got)
-	}
-	if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1 eve/f.jsonl:1 eve/f.jsonl:2" {
-		t.Errorf("the collection has %s", stored)
-	}
-}
-
-// Up to format level 12, an upload without sync wrote no mark. A sync can tell such rows from an owner's own file of
-// the same name only if they were written in a batch for several owners.
-//
-//test:long
-func TestSyncAfterAnUploadWithoutSync(t *testing.T) {
-	for first, deleted := range map[string]int{"ann bob eve": 2, "ann bob ann": 2, "ann ann -": 2, "ann ann ann": 0} {
-		t.Run(first, func(t *testing.T) {
-			const withSync = "name=f.jsonl&sync=true"
-			n := startNode(t, nil)
-			n.storeAsReleased(t, first, "{}")
-			got := n.upload(t, withSync, ownedRows("ann"))
-			hasRemedy := strings.Contains(strings.Join(got.Notes, "\n"), "once more with sync=true")
-			if got.Deleted != deleted || hasRemedy != (deleted == 0) {
-				t.Errorf("got %+v", got)
-			}
-			if hasRemedy {
-				n.upload(t, withSync, ownedRows(first))
-				n.upload(t, withSync, ownedRows("ann"))
-			}
-			if stored := n.ownersAndIDs(t); stored != "ann/f.jsonl:1" {
-				t.Errorf("the collection has %s", stored)
-			}
-		})
-	}
+	n.storeAsReleased(t, "ann bob -", "{}")
+	n.want(t, 409, nil, "POST", filesPath+"?name=f.jsonl", strings.ReplaceAll(ownedRows("ann"), "A row", "Another"))
+	n.upload(t, "name=f.jsonl", `{"text":"A new row."}`+"\n"+ownedRows("ann bob"))
+	n.wantOwnersAndIDs(t, "ann/f.jsonl:1 bob/f.jsonl:2 -/f.jsonl:4")
 }
 
 func TestAnOwnersFileDoesNotKeepTheUploaderOfAnExport(t *testing.T) {

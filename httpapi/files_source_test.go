@@ -10,7 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/httpapi/files/store"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestNoUploadReplacesAnotherSourcesText(t *testing.T) {
@@ -24,9 +26,9 @@ func TestNoUploadReplacesAnotherSourcesText(t *testing.T) {
 		{"name=products.jsonl", `{"id":"1","content":"kettle"}`, 409},
 		{"name=tickets.csv&source=/b&sync=true", "id,text\n1,other\n", 409},
 		{"name=tickets.csv&source=/b&in_folder=true", "id,text\n1,other\n", 409},
-		{"name=tickets.csv", "id,text\n1,paid\n", 200},            // compared by the name alone
-		{"name=tickets.csv&source=/b", "id,text\n1,other\n", 409}, // it has kept its source
-		{"name=copy.csv&source=/b", "id,text\n1,paid\n", 200},
+		{"name=tickets.csv", "id,text\n1,paid\n", 409},
+		{"name=copy.csv&source=/b", "id,text\n1,refund\n", 409},
+		{"name=tickets.csv&source=/a", "id,text\n1,paid\n", 200},
 		{"name=products.csv&replace=true", "id,text\n1,kettle\n", 200},
 		{"name=e.ndjson", `{"id":"1","snippets":[{"content":"exported"}]}`, 200},
 		{"name=tickets.csv&source=", "id,text\n1,refund\n", 400},
@@ -55,7 +57,7 @@ func TestFilesOfOneNameInTwoSourcesKeepTheirRows(t *testing.T) {
 	n := startNode(t, nil)
 	n.upload(t, "name=t.csv&sync=true&source=a", "id,text\na1,one\na2,two\n")
 	n.upload(t, "name=t.csv&sync=true&source=b", "id,text\nb1,one\n")
-	n.upload(t, "name=t.csv&sync=true", "id,text\na1,one\n")
+	n.upload(t, "name=t.csv&sync=true&source=a", "id,text\na1,one\n")
 	n.wantIDs(t, "a1 b1")
 }
 
@@ -64,8 +66,8 @@ func TestAnUploadRecordsItsFileAndLines(t *testing.T) {
 	n.upload(t, "name=a.md", "# a\n"+strings.Repeat("qqq ", 50)+"\n\n# b\nText\n", wire.HeaderFolder, "/n%C3%B6tes")
 	var doc wire.Document
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
-	const want = `{"_import":{"file":"a.md","folder":"/nötes","lines":"2,2,5"}`
-	if !strings.HasPrefix(string(doc.Metadata), want) {
+	from := store.OriginOf("a.md", snippet.Owner{}, doc.Metadata)
+	if from.File != "a.md" || from.Folder != "/nötes" || from.Lines != "2,2,5" {
 		t.Errorf("%d snippets have %s", doc.SnippetCount, doc.Metadata)
 	}
 }
@@ -93,19 +95,24 @@ func (f *syncedFolder) sync(in wire.SyncInput, want string) {
 		return plan
 	}
 	plan := compare()
-	sent := len(plan.Send)
+	sent, deleted := len(plan.Send), 0
 	for _, file := range plan.Send {
 		query := url.Values{"name": {file.Path}, "takes_over": {file.TakesOver}, "in_folder": {"true"}, "sync": {"true"}}
 		a := f.do(f.t, "POST", filesPath+"?"+query.Encode()+"&"+f.query, f.files[file.Path], f.headers...)
 		if a.status != 200 {
 			in.Failed = append(in.Failed, file.Path)
 		}
+		var stored wire.FileResult
+		if json.Unmarshal(a.body, &stored) == nil {
+			deleted += stored.Deleted
+		}
 	}
 	if len(plan.Missing) > 0 {
 		in.Delete = true
+		in.MissingRevisions = plan.MissingRevisions
 		plan = compare()
 	}
-	if got := fmt.Sprintf("%d sent, %d deleted, %d held", sent, plan.Deleted, plan.HeldBack); got != want {
+	if got := fmt.Sprintf("%d sent, %d deleted, %d held", sent, deleted+plan.Deleted, plan.HeldBack); got != want {
 		f.t.Fatalf("got %s, want %s: %+v", got, want, plan)
 	}
 }
@@ -132,7 +139,7 @@ func TestTheRouteSync(t *testing.T) {
 	// A renamed table gets its ids back, and the upload of one file leaves it in the sync.
 	f.files["z.csv"] = "id,text\n1,one\n"
 	delete(f.files, "b.csv")
-	f.upload(t, "name=a.md", "Edited")
+	f.upload(t, "name=a.md&source=wiki", "Edited")
 	delete(f.files, "a.md")
 	f.sync(plain, "1 sent, 2 deleted, 0 held")
 	f.wantIDs(t, "1 c.csv#1 d/e.txt")
@@ -142,7 +149,7 @@ func TestTheRouteSync(t *testing.T) {
 
 	f.query += "&metadata=" + url.QueryEscape(`{"commit":2}`)
 	f.files["c.csv"] = "id,text\n"
-	f.sync(plain, "3 sent, 0 deleted, 0 held")
+	f.sync(plain, "3 sent, 1 deleted, 0 held")
 	f.wantIDs(t, "1 d/e.txt")
 
 	// Files that are skipped, can't be read, or may have been renamed to one that fails, keep their documents.
@@ -155,8 +162,8 @@ func TestTheRouteSync(t *testing.T) {
 	f.wantIDs(t, "1 d/e.txt")
 
 	f.files = map[string]string{"new.md": "Another folder"}
-	f.sync(plain, "1 sent, 0 deleted, 2 held")
-	f.sync(wire.SyncInput{Force: true}, "0 sent, 2 deleted, 0 held")
+	f.sync(plain, "0 sent, 0 deleted, 2 held")
+	f.sync(wire.SyncInput{Force: true}, "1 sent, 2 deleted, 0 held")
 }
 
 func TestTheRouteSyncHoldsBackManyFilesUnlessTheyAreRenamed(t *testing.T) {

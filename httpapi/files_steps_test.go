@@ -21,13 +21,17 @@ func TestTheStepsOfAnUploadKeepTheirKeys(t *testing.T) {
 			want: "k=f17459dc, k 1=74fcbc21",
 		},
 		{
+			name: "unchanged batches", quota: `{}`, query: "name=a.csv", earlier: records(300), file: records(300),
+			want: "k=f17459dc, k 1=74fcbc21",
+		},
+		{
 			name: "a continued text", quota: `{"bytes":1000000}`, query: "name=b.md", file: twoParts("a", "b"),
-			want: "k=6e732e2a, k 1=a64829ad",
+			want: "k=6e732e2a, k 1=a64829ad, k delete0.0=b2d265d2",
 		},
 		{
 			name: "a full quota", quota: `{"documents":2}`, query: "name=f.jsonl&sync=true",
 			earlier: ownedRows("-/a -/b"), file: ownedRows("-/c -/a -/d"),
-			want: "k=4933e809, k 1=1f572022, k d573c5a5148f5507 1=d573c5a5, k sync=809925c1",
+			want: "k=4933e809, k 0.0=1f572022, k 0.1=8f98ad2c, k swap0=3aeede18",
 		},
 	} {
 		n := startNode(t, nil)

@@ -83,7 +83,7 @@ func TestUploadOfAmbiguousValues(t *testing.T) {
 	n.want(t, 200, nil, "POST", filesPath+"?name=a.csv&dates=day-first&decimals=comma", table)
 	var doc wire.Document
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a", "")
-	if string(doc.Metadata) != `{"_import":{"file":"a.csv"},"d":"2024-02-01","n":1.234}` {
+	if withoutOrigin(doc.Metadata) != `{"d":"2024-02-01","n":1.234}` {
 		t.Errorf("got %s", doc.Metadata)
 	}
 }

@@ -212,27 +212,22 @@ func anasRows(n int) string {
 
 const anasFile = filesPath + ofAna + "&name=rows.jsonl&sync=true"
 
-// The state machine answers "more" also if the log entry has no room for further deletions.
-func TestASyncGoesOnUntilOnlyChangedDocumentsAreLeft(t *testing.T) {
+func TestASyncKeepsTheDocumentsThatChangeBeforeItDeletesThem(t *testing.T) {
+	const source = "&source=rows&in_folder=true"
 	n := startNode(t, nil)
-	n.want(t, 200, nil, "POST", anasFile, anasRows(10))
+	n.want(t, 200, nil, "POST", anasFile+source, anasRows(10))
 	n.onPropose = func(_ context.Context, c *command.Command) error {
-		deletion := c.GetMutation().GetDeleteDocuments()
-		if len(deletion.GetDocuments()) == 9 {
+		if len(c.Mutations()) == 10 {
 			n.want(t, 200, nil, "PATCH", stepsPath+"/d7", `{"title":"still needed"}`)
-		}
-		if len(deletion.GetDocuments()) > 2 {
-			deletion.Documents = deletion.GetDocuments()[:2]
-			deletion.More = true
 		}
 		return nil
 	}
-	var got wire.FileResult
-	n.want(t, 200, &got, "POST", anasFile, anasRows(1))
-	if got.Deleted != 8 || got.Stale != 1 {
+	var got wire.SyncResult
+	n.want(t, 200, &got, "POST", "/v1/collections/c/sync"+ofAna+"&source=rows", `{"files":[],"delete":true,"force":true}`)
+	if got.Deleted != 9 {
 		t.Errorf("the result is %+v", got)
 	}
-	n.wantIDs(t, "d0 d7")
+	n.wantIDs(t, "d7")
 }
 
 // The first attempt of a request pauses before one of its reads or commands. Meanwhile a second attempt with the same
@@ -255,7 +250,10 @@ func TestALateAttemptChangesNothingThatWasWrittenAfterTheResponse(t *testing.T) 
 			began := time.Now()
 			var commands atomic.Int64
 			n.now = func() time.Time { return began.Add(time.Duration(commands.Add(1)) * time.Millisecond) }
-			store := func() { n.want(t, 200, nil, "POST", anasFile, anasRows(documents)) }
+			store := func() { // an unchanged file would write nothing
+				version := fmt.Sprintf(`"x%d"`, commands.Load())
+				n.want(t, 200, nil, "POST", anasFile, strings.ReplaceAll(anasRows(documents), `"x"`, version))
+			}
 			send := func(key string) answer {
 				return n.do(t, request.method, request.path, request.body, wire.HeaderIdempotencyKey, key)
 			}

@@ -23,7 +23,7 @@ var keyedRequests = map[string][]keyedRequest{
 	"POST /reembed":                    {{"/reembed", `{}`}},
 	"POST /docs":                       {{"/docs", `{"content":"first"}`}},
 	"DELETE /docs":                     {{"/docs?id=d", ""}, {"/docs?id=later", ""}},
-	"PATCH /docs":                      {{"/docs?id=d", `{"title":"first"}`}, {"/docs?id=later", `{"title":"first"}`}},
+	"PATCH /docs":                      {{"/docs?metadata.format=markdown", `{"metadata":{"first":1}}`}},
 	"PUT /docs/:id":                    {{"/docs/d", `{"content":"first"}`}},
 	"PATCH /docs/:id":                  {{"/docs/d", `{"title":"first"}`}},
 	"DELETE /docs/:id":                 {{"/docs/d", ""}},
@@ -33,7 +33,7 @@ var keyedRequests = map[string][]keyedRequest{
 	"PATCH /docs/:id/snippets/:index":  {{"/docs/d/snippets/0", `{"content":"first"}`}},
 	"DELETE /docs/:id/snippets/:index": {{"/docs/d/snippets/0", ""}},
 	"POST /batch":                      {{"/batch", `{"operations":[{"op":"delete_doc","id":"later","missing_ok":true}]}`}},
-	"POST /patch":                      {{"/patch", `{"ids":["d","later"],"patch":{"title":"first"}}`}},
+	"POST /patch":                      {{"/patch", `{"filter":{"format":"markdown"},"metadata":{"first":1}}`}},
 	"POST /delete":                     {{"/delete", `{"ids":["d","later"]}`}},
 	"POST /remember":                   {{"/remember", `{"id":"d","text":"first"}`}},
 	"POST /forget":                     {{"/forget", `{"ids":["d","later"]}`}},
@@ -63,7 +63,7 @@ func deleteAllBut(names ...string) string {
 //test:long
 func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 	const collection = "/v1/collections/c"
-	n := startNode(t, func(o *settings) { o.Embedders = oneEmbedder{} })
+	n := startNode(t, func(o *settings) { o.Embedders = denseModel{} })
 	write := func(text string, files ...string) {
 		n.do(t, "PUT", collection, `{"quota":{"documents":1000}}`)
 		n.do(t, "PUT", collection+"/docs/d", `{"content":["`+text+`","second"]}`)

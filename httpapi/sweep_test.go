@@ -116,13 +116,12 @@ func TestWritesOfOneOwnersListedDocumentsHaveAScope(t *testing.T) {
 	}
 	const docs, ana = "/v1/collections/c/docs?", "&owner_type=user&owner_id=ana"
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", "{}")
-	n.upload(t, "name=a.csv&sync=true"+ana, "id,text\n1,one\n2,two\n")
 	n.upload(t, "name=a.csv&sync=true"+ana, "id,text\n1,one\n")
 	n.want(t, 200, nil, "PATCH", docs+"metadata.k=v"+ana, `{"metadata":{"a":1}}`)
 	n.want(t, 200, nil, "DELETE", docs+"metadata.k=v"+ana, "")
 	n.want(t, 200, nil, "DELETE", docs+"id=1"+ana, "")
 	n.want(t, 200, nil, "DELETE", docs+"metadata.k=v", "")
-	if got := strings.Join(scopes, ","); got != "ana,ana,ana,ana," {
+	if got := strings.Join(scopes, ","); got != "ana,ana,ana," {
 		t.Errorf("the scopes are %q", got)
 	}
 }

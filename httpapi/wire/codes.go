@@ -167,7 +167,7 @@ var Codes = []CodeInfo{
 		"Read it again and repeat the change."},
 	{CodeOwnerConflict, 409, RetryNever, "The owner of a document can't change",
 		"Delete the document first, or leave the owner out."},
-	{CodeSourceConflict, 409, RetryNever, "The file would replace a different text of another file or source",
+	{CodeSourceConflict, 409, RetryNever, "The file would replace a document of another file, source or program",
 		"Set id_prefix to keep both, source to continue that source, or replace=true."},
 	{CodeCollectionConflict, 409, RetryNever, "The dimension and metric can't change while vectors are stored, or the analyzer while documents are",
 		"Use another collection; or for another analyzer reindex this one, and for another embedder reembed it."},

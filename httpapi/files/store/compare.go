@@ -298,7 +298,7 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 		a.isForeign[d] = true
 	case isOthers:
 		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
-	case d.File == "" || d.Folder == "" && d.File == a.file.Name:
+	case d.File == "" || d.Folder == "" && d.File == a.file.Name && a.isCallers(d):
 		return true, nil
 	default:
 		return false, &FileError{&ConflictError{ID: d.id(), From: *d.Place}}

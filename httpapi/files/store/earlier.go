@@ -158,6 +158,13 @@ func (s *Source) earlierParameters() string {
 // origin. A program may have chosen the same ids, so they count only if the file still has the text of one of them.
 func (a *attempt) findUnmarkedRows(ctx context.Context, e *entry) (rows []*stored, _ error) {
 	stem, _ := splitNumber(e.id)
+	namesOwners := false
+	for doc, err := range a.file.Documents {
+		namesOwners = namesOwners || err == nil && a.namesOwner(a.ownerOf(doc))
+	}
+	if namesOwners && a.Options.IDsPerOwner { // each owner may have a file of that name
+		return nil, nil
+	}
 	texts := map[string]bool{}
 	for first, isAtEnd := 1, false; !isAtEnd; first += maxPieceDocuments {
 		var keys []string
@@ -168,8 +175,7 @@ func (a *attempt) findUnmarkedRows(ctx context.Context, e *entry) (rows []*store
 		err := a.read(ctx, keys, true, func(doc *Document) {
 			isAtEnd = false
 			d := newStored(doc)
-			mayNameOwner := !a.Options.IsForOneOwner() && e.owner != a.Options.Caller()
-			if d.File == "" && (mayNameOwner || a.isOneOwner(d.owner, e.owner)) {
+			if d.File == "" && (namesOwners || a.isOneOwner(d.owner, e.owner)) {
 				d.text = textHash(doc.Texts)
 				texts[d.text] = true
 				rows = append(rows, d)

@@ -18,7 +18,7 @@ const (
 	// Each refusal costs a log entry, so a file gives up on an owner who has reached a quota. It doesn't do so at the
 	// first one: a smaller document may still fit, and a replacement may need no room at all. After refusalsForNew it
 	// tries no new documents, and after refusalsForAll none.
-	refusalsForNew = 8
+	refusalsForNew = 6
 	refusalsForAll = 2 * refusalsForNew
 	// maxSharedBytes is the size up to which a document leaves room in a batch for a deletion.
 	maxSharedBytes = 3 * snippet.MaxCommandBytes / 4
@@ -320,11 +320,12 @@ func (a *attempt) refuse(e *entry, refusal *Refusal) {
 	case e.isRefused:
 	case e.isCurrent || len(e.changes) == 0: // the document is stored, and its origin can wait
 		a.report(e, nil)
-	case refusal.isOverQuota() && len(a.overQuota) < maxDeletions:
+	case refusal.isOverQuota() && !a.hasFailures && len(a.overQuota) < maxDeletions:
 		waiting := *e
 		waiting.refusal = refusal
 		a.overQuota = append(a.overQuota, &waiting)
 	default:
+		a.giveUpSwap()
 		a.report(e, refusal.Err)
 	}
 	e.isRefused = true
@@ -351,10 +352,15 @@ func (a *attempt) swap(ctx context.Context) (hasMore bool, _ error) {
 			return hasMore, nil
 		}
 	}
+	a.giveUpSwap()
+	return false, nil
+}
+
+func (a *attempt) giveUpSwap() {
 	for _, e := range a.overQuota {
 		a.report(e, e.refusal.Err)
 	}
-	return false, nil
+	a.overQuota = nil
 }
 
 // report tells the caller what has become of a document, unless an earlier attempt has.
