@@ -11,8 +11,8 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-// A retry may reach a node of another release than its first attempt did, so the steps of an upload must keep their
-// idempotency keys and hashes. These are those of format level 7.
+// A retry may reach a node of another release than its first attempt did, so the pieces of a file must keep their
+// idempotency keys and hashes, whether or not they are written. The keys "k" and "k 1" are those of format level 7.
 func TestTheStepsOfAnUploadKeepTheirKeys(t *testing.T) {
 	const ann = "&owner_type=user&owner_id=ann"
 	for _, tt := range []struct{ name, quota, query, earlier, file, want string }{

@@ -27,7 +27,7 @@ var keyedRequests = map[string][]keyedRequest{
 	"PUT /docs/:id":                    {{"/docs/d", `{"content":"first"}`}},
 	"PATCH /docs/:id":                  {{"/docs/d", `{"title":"first"}`}},
 	"DELETE /docs/:id":                 {{"/docs/d", ""}},
-	"PUT /docs/:id/embeddings":         {{"/docs/d/embeddings", `{"embeddings":[{"index":0,"vector":[1,0]}]}`}},
+	"PUT /docs/:id/embeddings":         {{"/docs/d/embeddings", `{"embeddings":[{"index":0,"vector":[1,0,0]}]}`}},
 	"POST /docs/:id/snippets":          {{"/docs/d/snippets", `{"content":"first"}`}},
 	"PUT /docs/:id/snippets/:index":    {{"/docs/d/snippets/0", `{"content":"first"}`}},
 	"PATCH /docs/:id/snippets/:index":  {{"/docs/d/snippets/0", `{"content":"first"}`}},
@@ -50,6 +50,11 @@ var keyedRequests = map[string][]keyedRequest{
 	},
 }
 
+// replayModels is namedModels without a limit on tokens.
+type replayModels struct{ namedModels }
+
+func (replayModels) TokenLimit(string) (int, func(title, text string) int) { return 0, nil }
+
 func deleteAllBut(names ...string) string {
 	var listed []string
 	for _, name := range names {
@@ -63,9 +68,9 @@ func deleteAllBut(names ...string) string {
 //test:long
 func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 	const collection = "/v1/collections/c"
-	n := startNode(t, func(o *settings) { o.Embedders = denseModel{} })
+	n := startNode(t, func(o *settings) { o.Embedders = replayModels{} })
 	write := func(text string, files ...string) {
-		n.do(t, "PUT", collection, `{"quota":{"documents":1000}}`)
+		n.do(t, "PUT", collection, `{"embedder":"a","quota":{"documents":1000}}`)
 		n.do(t, "PUT", collection+"/docs/d", `{"content":["`+text+`","second"]}`)
 		for _, name := range files {
 			n.upload(t, wikiFile[1:]+name, text)

@@ -127,7 +127,7 @@ func TestAFoldersTableWithoutTheNamedVectorIsReadAsUsual(t *testing.T) {
 	} {
 		for _, embedded := range []bool{false, true} {
 			name := nameFor(content)
-			o := Options{InFolder: true, EmbeddedFiles: map[string]bool{name: embedded}}
+			o := Options{InFolder: true, IsEmbedded: embedded}
 			want, _ := ReadFile(name, []byte(content), o)
 			o.Vector = "v"
 			got, err := ReadFile(name, []byte(content), o)

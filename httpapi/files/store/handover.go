@@ -25,7 +25,9 @@ type Handover struct {
 	lending []string
 	// isRenamed is set if this file has the bytes of the one leaving file.
 	isRenamed bool
-	// parks is set if files have swapped names, and this one is stored before the file that takes its texts.
+	// gives is set if another file has this one's earlier bytes, and has taken its documents unless it has failed.
+	gives bool
+	// parks is set in place of gives if files have swapped names, and this one is stored first.
 	parks bool
 	// isForced is set if the sync holds nothing back.
 	isForced bool
@@ -33,7 +35,16 @@ type Handover struct {
 	tokens string
 }
 
-// String encodes the handover with a line for each element. The first character says which kind it is.
+type handoverFlag struct {
+	line  string
+	isSet *bool
+}
+
+func (h *Handover) flags() []handoverFlag {
+	return []handoverFlag{{"renamed", &h.isRenamed}, {"gives", &h.gives}, {"parks", &h.parks}, {"forced", &h.isForced}}
+}
+
+// String encodes the handover with a line for each file and each flag.
 func (h Handover) String() string {
 	var lines []string
 	for _, file := range h.leaving {
@@ -42,14 +53,10 @@ func (h Handover) String() string {
 	for _, file := range h.lending {
 		lines = append(lines, "+"+file)
 	}
-	if h.isRenamed {
-		lines = append(lines, "=")
-	}
-	if h.parks {
-		lines = append(lines, "~")
-	}
-	if h.isForced {
-		lines = append(lines, "!")
+	for _, flag := range h.flags() {
+		if *flag.isSet {
+			lines = append(lines, flag.line)
+		}
 	}
 	if len(lines) == 0 {
 		return ""
@@ -63,17 +70,13 @@ func ParseHandover(text string) (h Handover) {
 		return Handover{tokens: text}
 	}
 	for line := range strings.SplitSeq(text, "\n") {
-		switch {
-		case strings.HasPrefix(line, "-"):
-			h.leaving = append(h.leaving, line[1:])
-		case strings.HasPrefix(line, "+"):
-			h.lending = append(h.lending, line[1:])
-		case line == "=":
-			h.isRenamed = true
-		case line == "~":
-			h.parks = true
-		case line == "!":
-			h.isForced = true
+		if file, ok := strings.CutPrefix(line, "-"); ok {
+			h.leaving = append(h.leaving, file)
+		} else if file, ok := strings.CutPrefix(line, "+"); ok {
+			h.lending = append(h.lending, file)
+		}
+		for _, flag := range h.flags() {
+			*flag.isSet = *flag.isSet || line == flag.line
 		}
 	}
 	return h

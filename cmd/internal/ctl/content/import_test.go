@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
 	"github.com/snipdb/snipdb/cmd/internal/exportfile"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -41,6 +42,23 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 			_ = answer.Encode(result)
 		}
 		_ = answer.Encode(wire.ImportResult{Done: true, LastLine: line})
+	})
+	mux.HandleFunc("POST /v1/collections/c/batch", func(w http.ResponseWriter, r *http.Request) {
+		var in struct{ Operations []struct{ Doc wire.DocumentInput } }
+		_ = json.NewDecoder(r.Body).Decode(&in)
+		for _, o := range in.Operations {
+			if code := status(o.Doc.ID); code >= 300 {
+				w.Header().Set("Content-Type", wire.TypeProblem)
+				w.WriteHeader(code)
+				_ = json.NewEncoder(w).Encode(wire.Problem{Code: "as_told", Detail: "as told", Outcome: "not_applied"})
+				return
+			}
+		}
+		for _, o := range in.Operations {
+			docs[o.Doc.ID] = (&files.Document{First: o.Doc}).Texts()
+		}
+		w.Header().Set("Content-Type", wire.TypeJSON)
+		_ = json.NewEncoder(w).Encode(wire.BatchResult{})
 	})
 	mux.HandleFunc("GET /v1/collections/c", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", wire.TypeJSON)

@@ -273,6 +273,15 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.WantField("tag", "final.md=1 log.md=3")
 	})
 
+	run("a file waits for the one that has taken its text", func(f *foldertest.Folder) {
+		f.Write("log.md", "January")
+		f.Run("1 0 0 0", "--sync")
+		f.Request("PUT", "/docs/old.md", `{"content":"Typed"}`)
+		f.Write("old.md", "January", "log.md", "February")
+		f.Run("0 0 0 2", "--sync")
+		f.Want("log.md=January old.md=Typed")
+	})
+
 	run("added metadata doesn't go to another row", func(f *foldertest.Folder) {
 		f.Write("t.csv", "text,state\nfirst,open\nsecond,open\nthird,open\nfourth,open\n")
 		f.Run("4 0 0 0", "--sync")

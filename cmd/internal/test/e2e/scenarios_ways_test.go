@@ -101,14 +101,17 @@ func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (r
 	if !r.NoIgnore {
 		options.SkipFolders = []string{"node_modules", "site-packages"}
 	}
-	files, err := files.List(r.Folder, options)
+	listed, err := files.List(r.Folder, options)
 	if err != nil {
 		return result, err
 	}
 	contents := map[string][]byte{}
 	var listing wire.SyncInput
 	plan := &wire.SyncResult{}
-	for _, file := range files {
+	for _, file := range listed.Files {
+		if file.IsEmpty {
+			continue
+		}
 		content, err := os.ReadFile(filepath.Join(r.Folder, file.Path))
 		if errors.Is(err, fs.ErrNotExist) { // List has converted the name to UTF-8
 			original, _ := charmap.Windows1252.NewEncoder().String(file.Path) // ReadFile reports a failure
@@ -143,7 +146,7 @@ func uploadEachFile(ctx context.Context, node *proctest.Node, r storeRequest) (r
 		}
 	}
 	if len(plan.Missing) > 0 {
-		listing.Delete = true
+		listing.Delete, listing.MissingRevisions = true, plan.MissingRevisions
 		_, _, err = cl.SyncFolder(ctx, r.Collection, f, listing)
 	}
 	return result, err

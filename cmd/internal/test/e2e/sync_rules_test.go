@@ -89,6 +89,8 @@ type randomSource struct {
 	// isChanged has the files that have changed since the last successful sync. They don't change again before the next
 	// one, which couldn't follow a text that has lost both its words and its place.
 	isChanged map[string]bool
+	// hasRenames is set if one of them was renamed, which only a sync follows.
+	hasRenames bool
 }
 
 func (s *randomSource) save(name string) {
@@ -151,7 +153,7 @@ func (h *fileHistory) play() {
 			h.T.Log("limited:", h.isLimited)
 			h.Quota(`"documents":%d`, map[bool]uint64{true: h.Usage().Documents}[h.isLimited])
 		}
-		h.run(s, h.random.IntN(6) > 0)
+		h.run(s, h.random.IntN(3) > 0 || s.hasRenames)
 	}
 }
 
@@ -177,6 +179,7 @@ func (h *fileHistory) change(s *randomSource) {
 		units = slices.Delete(units, at, at+1)
 	case action == "rename" && !s.isChanged[other]:
 		action += " to " + other
+		s.hasRenames = true
 		for _, u := range slices.Concat(units, s.files[other]) {
 			u.corrected = 0
 		}
@@ -282,6 +285,7 @@ func (h *fileHistory) run(s *randomSource, isSync bool) {
 	after := h.check(s, before, result.Err == nil && isSync)
 	if result.Err == nil && isSync {
 		clear(s.isChanged)
+		s.hasRenames = false
 	}
 	importers[1-first](s.Folder, flags...)
 	if again := h.Documents(); result.Err == nil && !maps.Equal(revisionsOf(after), revisionsOf(again)) {

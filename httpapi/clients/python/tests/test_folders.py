@@ -79,7 +79,8 @@ def test_no_file_replaces_another_sources_text(notes: Any, tmp_path: Path) -> No
             call(path)
         assert (refused.value.code, notes.get("README.md").text) == ("source_conflict", "A new version.")
     notes.put_folder(shipping, source=str(billing))
-    notes.put_file(b"Bytes are compared by their name.", name="README.md")
+    with pytest.raises(snipdb.Error, match="billing"):
+        notes.put_file(b"Bytes have no source.", name="README.md")
     notes.put_file(shipping / "README.md", replace=True)
     assert notes.get("README.md").text == "Parcels arrive."
 

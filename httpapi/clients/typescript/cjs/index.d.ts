@@ -678,9 +678,9 @@ export interface FileOptions extends PutOptions {
   decimals?: "point" | "comma" | "text";
   /** That of a text that isn't UTF-8, such as "windows-1252". */
   encoding?: string;
-  /** Where the file comes from. `putFolder` defaults to the folder's path; without one, only names are compared. */
+  /** Where the file comes from. `putFolder` defaults to the folder's path; all uploads without one are one source. */
   source?: string;
-  /** Replaces different texts of other files and sources, instead of failing with "source_conflict". */
+  /** Replaces the documents of other files, sources and programs, instead of failing with "source_conflict". */
   replace?: boolean;
   /** Also deletes the rows with ids of their own that the file no longer has. */
   sync?: boolean;

@@ -47,15 +47,17 @@ async function putFolder(scope, folder, options) {
     if (sync && !common.has("source"))
         common.set("source", (0, folder_js_1.sourceOf)(folder));
     const listing = sync ? await (0, folder_js_1.describe)(paths, stored.skipped) : { failed: ([]) };
-    const compare = async (deletes) => {
-        const body = JSON.stringify({ ...listing, force, delete: deletes });
+    const compare = async (deletion) => {
+        const body = JSON.stringify({ ...listing, force, ...deletion });
         const request = { path: `${scope.path}/sync`, query: common, body, headers, timeout, signal };
         return (await scope.settings.write({ method: "POST", slow: true, divisible: true, ...request })).body;
     };
-    let plan = sync ? await compare(false) : { send: [...paths.keys()].map((path) => ({ path })) };
+    let plan = sync ? await compare() : { send: [...paths.keys()].map((path) => ({ path })) };
     for (const name of plan.unknown ?? [])
         stored.skipped.set(name, "its format is unknown");
-    stored.unchanged = paths.size - plan.send.length - (plan.unknown?.length ?? 0);
+    for (const name of plan.postponed ?? [])
+        stored.skipped.set(name, "all stored files are missing");
+    stored.unchanged = [...paths.keys()].filter((name) => !stored.skipped.has(name)).length - plan.send.length;
     const errors = [];
     const written = [];
     try {
@@ -88,7 +90,7 @@ async function putFolder(scope, folder, options) {
             }
         }
         if (plan.missing?.length)
-            plan = await compare(true);
+            plan = await compare({ delete: true, missing_revisions: plan.missing_revisions });
     }
     catch (error) {
         const changed = stored.documents + stored.deleted > 0 || errors.some(({ outcome }) => outcome === "unknown");
@@ -124,16 +126,13 @@ function imposed(scope, { owner, metadata, expiresAt, idPrefix, encoding, source
         query.set("expires_at", (0, values_js_1.jsonOf)(expiresAt, "expiresAt"));
     return query;
 }
-async function send(scope, file, query, { ownerField, forceOwner, wait, timeout, signal }, headers = {}) {
+async function send(scope, file, query, { forceOwner, wait, timeout, signal }, headers = {}) {
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
         type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), headers, timeout, signal,
     };
-    const isForced = forceOwner || scope.forceOwner;
-    if (isForced || (query.has("owner_id") && !ownerField))
+    if (forceOwner || scope.forceOwner)
         query.set("force_owner", "true");
-    if (query.has("force_owner") && !isForced)
-        request.headers = { ...headers, Prefer: "handling=strict" };
     const reply = await scope.settings.write(request);
     const { body } = reply;
     const { documents, snippets, ids, notes = [], stale = 0, deleted = 0, failed, failures = [] } = body;
