@@ -70,7 +70,7 @@ func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 	const collection = "/v1/collections/c"
 	n := startNode(t, func(o *settings) { o.Embedders = replayModels{} })
 	write := func(text string, files ...string) {
-		n.do(t, "PUT", collection, `{"embedder":"a","quota":{"documents":1000}}`)
+		n.do(t, "PUT", collection, `{"quota":{"documents":1000}}`)
 		n.do(t, "PUT", collection+"/docs/d", `{"content":["`+text+`","second"]}`)
 		for _, name := range files {
 			n.upload(t, wikiFile[1:]+name, text)
@@ -93,6 +93,9 @@ func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 			n.do(t, "DELETE", collection, "")
 			write("earlier", "a.md", "b.md")
 			n.upload(t, wikiFile[1:]+"t.csv", table("earlier"))
+			if path == "/reembed" {
+				n.want(t, 200, nil, "PUT", collection, `{"embedder":"a"}`)
+			}
 			if first := send(); first.status >= 300 {
 				t.Errorf("%s %s: %d %s", r.Method, request.path, first.status, first.body)
 			}

@@ -69,7 +69,9 @@ func deletionsIn(result *command.Result) (n int) {
 func (u *upload) proposalOf(ctx context.Context, step store.Step) (*Proposal, error) {
 	var operations []wire.Operation
 	isLarge := len(step.Changes) == 1 && step.Changes[0].Put != nil && len(step.Changes[0].Put.Rest) > 0
-	if len(step.Changes) == 0 || u.o.Idempotency != nil && u.o.w.opts.Sharded() && !isLarge {
+	// A deletion fails in a missing collection. The step's first document is new then, and has the same slot.
+	mayChangeShard := u.o.Idempotency != nil && u.o.w.opts.Sharded() && u.hasCollection
+	if len(step.Changes) == 0 || mayChangeShard && !isLarge {
 		operations = append(operations, u.placeholder(step))
 	}
 	for _, c := range step.Changes {
@@ -93,7 +95,7 @@ func (u *upload) proposalOf(ctx context.Context, step store.Step) (*Proposal, er
 }
 
 func operationOf(c store.Change) wire.Operation {
-	o := wire.Operation{ID: snippet.DocumentID(c.Key), IfRevision: c.Revision, IfAbsent: c.Revision == 0}
+	o := wire.Operation{ID: snippet.Key(c.Key).ID(), IfRevision: c.Revision, IfAbsent: c.Revision == 0}
 	switch {
 	case c.Put != nil:
 		o.Op = wire.OpPutDoc
@@ -121,7 +123,7 @@ func (u *upload) placeholder(step store.Step) wire.Operation {
 		id = step.Documents[0].First.ID
 	}
 	o := wire.Operation{Op: wire.OpDeleteDoc, MissingOK: true, Owner: files.OptionalOwner(owner).OrAny()}
-	slot := command.Slot(u.o.Collection, snippet.DocumentID(id))
+	slot := command.Slot(u.o.Collection, id)
 	for n := 0; o.ID == "" || command.Slot(u.o.Collection, o.ID) != slot; n++ {
 		o.ID = placeholderID + strconv.Itoa(n)
 	}

@@ -28,19 +28,18 @@ func TestUpgradeOfASyncedFolder(t *testing.T) {
 	}
 	syncWithReleased("96 0 0 0")
 	f.Patch("59.md", `{"tag":1}`)
-	f.Succeed("61 5 0 0") // the hash of a file covers the default encoding, which has changed
 	f.Succeed("0 66 0 0")
 	f.Has("Note number", 90)
 
 	half := f.CopyTo("notes", foldertest.Below(30))
-	half.Run("30 30 0 0", "--sync", "--no-ignore")
+	half.Run("0 60 0 0", "--sync", "--no-ignore")
 	f.ComeBack(half)
-	syncWithReleased("91 5 0 0")
+	syncWithReleased("0 96 0 0")
 
 	source := f.Dir
 	f = f.MoveTo("moved")
 	f.DeleteNotes("%d.md", 0, 20)
-	f.Run("41 5 20 0", "--sync", "--source", source)
+	f.Run("0 46 20 0", "--sync", "--source", source)
 	f.WantField("tag", "59.md=1")
 	f.Has("Note number", 70)
 }
