@@ -88,7 +88,8 @@ func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 		for _, request := range keyedRequests[r.Method+" "+path] {
 			keys++
 			send := func() answer {
-				return n.do(t, r.Method, collection+request.path, request.body, wire.HeaderIdempotencyKey, fmt.Sprint(keys))
+				return n.do(t, r.Method, collection+request.path, request.body,
+					wire.HeaderIdempotencyKey, fmt.Sprint(keys))
 			}
 			n.do(t, "DELETE", collection, "")
 			write("earlier", "a.md", "b.md")
@@ -104,11 +105,12 @@ func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
 			n.upload(t, wikiFile[1:]+"t.csv", table("later", "and more"))
 			n.upload(t, wikiFile[1:]+"r.csv", "id,text\nr299,later\nr300,later\n")
 			state := func() string {
-				return string(n.do(t, "GET", collection, "").body) + string(n.do(t, "GET", collection+"/docs?limit=1000", "").body)
+				settings := n.do(t, "GET", collection, "")
+				return string(settings.body) + string(n.do(t, "GET", collection+"/docs?limit=1000", "").body)
 			}
 			before := state()
 			if late := send(); state() != before {
-				t.Errorf("%s %s with %.40q has undone a later write: %s", r.Method, request.path, request.body, late.body)
+				t.Errorf("%s %+.60v has undone a later write: %s", r.Method, request, late.body)
 			}
 		}
 	}

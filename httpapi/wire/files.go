@@ -57,8 +57,8 @@ type SyncInput struct {
 	Failed []string `json:"failed,omitempty"`
 	// Delete deletes the documents of the missing files. Without it, nothing is changed.
 	Delete bool `json:"delete,omitempty"`
-	// MissingRevisions is that of the response before the uploads. With it, Delete keeps each file that another sync has
-	// stored since.
+	// MissingRevisions is that of the response before the uploads. With it, Delete keeps each file that another sync
+	// has stored since.
 	MissingRevisions map[string]uint64 `json:"missing_revisions,omitempty"`
 	// Force holds nothing back.
 	Force bool `json:"force,omitempty"`

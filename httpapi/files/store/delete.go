@@ -107,7 +107,8 @@ func (s *Source) bequeath(ctx context.Context, p *Plan, doomed []*stored) error 
 			continue
 		}
 		heir := found[0]
-		step := Step{Name: "heir " + shortHash(heir.key, contentHashBytes), Changes: []Change{heir.additionsPatch(added[t])}}
+		step := Step{Name: "heir " + shortHash(heir.key, contentHashBytes)}
+		step.Changes = []Change{heir.additionsPatch(added[t])}
 		outcome, err := s.Collection.Write(ctx, step)
 		if err != nil {
 			return err

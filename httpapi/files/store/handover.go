@@ -150,7 +150,8 @@ func (a *attempt) additionsFor(e *entry, text string) (added *additions, donor *
 	for _, file := range a.file.Handover.leaving {
 		names := []string{byID(id), byText(text)}
 		// An earlier reader may have made another text of the same bytes.
-		if suffix, ok := strings.CutPrefix(e.parsed.First.ID, a.Options.Prefix+a.file.Name); ok && a.file.Handover.isRenamed {
+		suffix, isNamed := strings.CutPrefix(e.parsed.First.ID, a.Options.Prefix+a.file.Name)
+		if isNamed && a.file.Handover.isRenamed {
 			names = append(names, byID(a.Options.Prefix+file+suffix))
 		}
 		for _, name := range names {

@@ -156,8 +156,17 @@ func (a *attempt) matchContents(t *table) {
 
 // fillGaps gives each of the table's rows its id. A gap is a run of rows that matchContents hasn't found.
 func (a *attempt) fillGaps(ctx context.Context, t *table) error {
-	// If nothing is left of a table, another one has taken its name. Its rows take the numbers, but not the additions.
+	// If no row is the same, the table has got other columns, or another table has taken its name. Its rows take the
+	// numbers, but the additions only if their words show that they are the same rows.
 	isAnother := len(t.isTaken) == 0 && len(t.stored) > 1
+	var words map[string]wordSet
+	if isAnother {
+		withAdditions := slices.DeleteFunc(slices.Clone(t.stored), func(d *stored) bool { return d.added == nil })
+		var err error
+		if words, err = a.readWords(ctx, withAdditions); err != nil {
+			return err
+		}
+	}
 	next := 0     // the index of the stored row after the last one that was matched
 	before := 0.0 // the rank of that matched row
 	for rows := t.rows; len(rows) > 0; {
@@ -189,7 +198,8 @@ func (a *attempt) fillGaps(ctx context.Context, t *table) error {
 			if i < len(edited) && edited[i] != nil {
 				d := edited[i]
 				t.isTaken[d] = true
-				a.rows[r.position] = row{id: d.id(), former: d, rank: d.rank, isUnrelated: isAnother}
+				isUnrelated := isAnother && !r.words.overlaps(words[d.key])
+				a.rows[r.position] = row{id: d.id(), former: d, rank: d.rank, isUnrelated: isUnrelated}
 				before = rankOf(d)
 				continue
 			}
@@ -221,15 +231,13 @@ func (a *attempt) pairEdits(ctx context.Context, rows []tableRow, candidates []*
 	if len(rows)*len(candidates) > maxPairs || !slices.ContainsFunc(candidates, hasAdditions) {
 		return inOrder, nil
 	}
-	keys := make([]string, len(candidates))
-	for i, d := range candidates {
-		keys[i] = d.key
-	}
-	words := map[string]wordSet{}
-	if err := a.read(ctx, keys, true, func(doc *Document) { words[doc.Key] = wordsOf(doc.Texts) }); err != nil {
+	words, err := a.readWords(ctx, candidates)
+	if err != nil {
 		return nil, err
 	}
-	similarity := func(row, candidate int) float64 { return rows[row].words.similarity(words[candidates[candidate].key]) }
+	similarity := func(row, candidate int) float64 {
+		return rows[row].words.similarity(words[candidates[candidate].key])
+	}
 	var paired []*stored
 	for i := range rows {
 		best := bestOf(len(candidates), func(candidate int) float64 { return similarity(i, candidate) })
@@ -242,6 +250,16 @@ func (a *attempt) pairEdits(ctx context.Context, rows []tableRow, candidates []*
 		return inOrder, nil
 	}
 	return paired, nil
+}
+
+// readWords returns the words of stored rows, by their keys.
+func (s *Source) readWords(ctx context.Context, docs []*stored) (map[string]wordSet, error) {
+	keys := make([]string, len(docs))
+	for i, d := range docs {
+		keys[i] = d.key
+	}
+	words := map[string]wordSet{}
+	return words, s.read(ctx, keys, true, func(doc *Document) { words[doc.Key] = wordsOf(doc.Texts) })
 }
 
 // bestOf returns the index below n with the highest positive score, or -1 if there is no single one.
@@ -273,12 +291,24 @@ func wordsOf(texts []string) (set wordSet) {
 	return set
 }
 
+// shared counts the words that two sets have in common.
+func (s wordSet) shared(other wordSet) (n int) {
+	for i := range s {
+		n += bits.OnesCount64(s[i] & other[i])
+	}
+	return n
+}
+
+func (s wordSet) size() int { return s.shared(s) }
+
 // similarity is the Jaccard index.
 func (s wordSet) similarity(other wordSet) float64 {
-	both, either := 0, 0
-	for i := range s {
-		both += bits.OnesCount64(s[i] & other[i])
-		either += bits.OnesCount64(s[i] | other[i])
-	}
-	return float64(both) / float64(max(either, 1))
+	both := s.shared(other)
+	return float64(both) / float64(max(s.size()+other.size()-both, 1))
+}
+
+// overlaps reports whether one set has nearly all words of the other, as a row has after a column is added.
+func (s wordSet) overlaps(other wordSet) bool {
+	const nearlyAll = 0.8
+	return float64(s.shared(other)) >= nearlyAll*float64(max(min(s.size(), other.size()), 1))
 }

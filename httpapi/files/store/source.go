@@ -114,9 +114,9 @@ func (f *storedFile) versions() (versions []string) {
 func (s *Source) version(file, sha256 string) string {
 	o := &s.Options
 	parameters, _ := json.Marshal([]any{ // the metadata has been validated
-		files.VersionOf(file), o.Window, cmp.Or(o.Target, files.DefaultTarget), s.metadataOrNil(), s.ExpiresAt.UnixMilli(),
-		o.Encoding, o.Kind, o.ID, o.Title, strings.Join(o.Text, ","), o.Vector, o.OwnerField, o.Dates, o.Decimals,
-		o.Separator, o.DropVectors, o.Charset,
+		files.VersionOf(file), o.Window, cmp.Or(o.Target, files.DefaultTarget), s.metadataOrNil(),
+		s.ExpiresAt.UnixMilli(), o.Encoding, o.Kind, o.ID, o.Title, strings.Join(o.Text, ","), o.Vector, o.OwnerField,
+		o.Dates, o.Decimals, o.Separator, o.DropVectors, o.Charset,
 	})
 	return contentOf(sha256) + shortHash(string(parameters), 6)
 }
@@ -175,7 +175,7 @@ func (s *Source) list(ctx context.Context, only ...string) (map[string]*storedFi
 	err := s.Collection.List(ctx, s.filter(only), s.listedOwner(), func(doc *Document) {
 		d := newStored(doc)
 		if len(only) > 0 && s.isEarlierUpload(d, only[0]) {
-			d.Place = &Place{Folder: s.Name, File: only[0], Prefix: s.Options.Prefix, Owner: d.Owner, NamedOwner: d.NamedOwner}
+			d.Folder, d.File, d.Prefix = s.Name, only[0], s.Options.Prefix
 		}
 		if !moves.add(d) && !s.has(d) {
 			return

@@ -81,7 +81,10 @@ func TestTheWindowWithAnOwnersToken(t *testing.T) {
 		listing  int
 		embedder string
 		want     int
-	}{{true, 200, "", 0}, {false, 200, "model", files.UsualWindow}, {true, 404, "", files.UsualWindow}, {false, 404, "", 0}} {
+	}{
+		{true, 200, "", 0}, {false, 200, "model", files.UsualWindow},
+		{true, 404, "", files.UsualWindow}, {false, 404, "", 0},
+	} {
 		mux := http.NewServeMux()
 		mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) })
 		mux.HandleFunc("GET /v1/collections/c/docs", func(w http.ResponseWriter, _ *http.Request) {

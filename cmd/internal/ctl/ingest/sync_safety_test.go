@@ -317,6 +317,18 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.WantField("tag", "t.csv:3=0 t.csv:4=1.5")
 	})
 
+	run("added metadata stays if a table gets a column, but not if it is another one", func(f *foldertest.Folder) {
+		f.Write("t.csv", "text\nfirst row\nsecond row\n")
+		f.Run("2 0 0 0", "--sync")
+		f.Patch("t.csv:2", `{"tag":2}`)
+		f.Write("t.csv", "text,town\nfirst row,Leeds\nsecond row,York\n")
+		f.Run("2 0 0 0", "--sync")
+		f.WantField("tag", "t.csv:2=2")
+		f.Write("t.csv", "text\nan oak table\na pine chair\n")
+		f.Run("2 0 0 0", "--sync")
+		f.WantField("tag", "")
+	})
+
 	run("added metadata follows a row of a compressed table", func(f *foldertest.Folder) {
 		f.Write("t.csv.gz", gzipOf(f.T, foldertest.NumberedRows(1, 3)))
 		f.Run("3 0 0 0", "--sync")

@@ -121,7 +121,9 @@ type fileHistory struct {
 func pickOne[T any](h *fileHistory, from []T) T { return from[h.random.IntN(len(from))] }
 
 // fileNames has the names of notes, of tables with ids, and of tables without.
-var fileNames = [][]string{{"a.md", "b.md", "c.md", "d/e.md"}, {"k.csv", "l.csv", "d/m.csv"}, {"n.csv", "o.csv", "d/p.csv"}}
+var fileNames = [][]string{
+	{"a.md", "b.md", "c.md", "d/e.md"}, {"k.csv", "l.csv", "d/m.csv"}, {"n.csv", "o.csv", "d/p.csv"},
+}
 
 func (h *fileHistory) newUnit(s *randomSource, name string) *unit {
 	u := &unit{number: len(h.writers)}
@@ -220,7 +222,8 @@ func documentPath(doc wire.Document) string {
 func (h *fileHistory) label(doc wire.Document) {
 	if u := h.unitOf(doc); u != nil {
 		h.T.Log("label", doc.ID)
-		h.Request("PATCH", documentPath(doc), fmt.Sprintf(`{"metadata":{"label":%d},"expires_at":"2999-01-01T00:00:00Z"}`, u.number))
+		h.Request("PATCH", documentPath(doc),
+			fmt.Sprintf(`{"metadata":{"label":%d},"expires_at":"2999-01-01T00:00:00Z"}`, u.number))
 		u.isLabelled = true
 	}
 }
@@ -228,7 +231,9 @@ func (h *fileHistory) label(doc wire.Document) {
 // useDocument does what a user or a program may do with a document.
 func (h *fileHistory) useDocument(doc wire.Document) {
 	put := func(doc wire.Document, text string) {
-		body, _ := json.Marshal(wire.DocumentInput{Content: wire.Content{text}, Metadata: doc.Metadata, ExpiresAt: doc.ExpiresAt})
+		body, _ := json.Marshal(wire.DocumentInput{
+			Content: wire.Content{text}, Metadata: doc.Metadata, ExpiresAt: doc.ExpiresAt,
+		})
 		h.Request("PUT", documentPath(doc), string(body))
 	}
 	switch u, action := h.unitOf(doc), h.random.IntN(5); {
@@ -241,7 +246,8 @@ func (h *fileHistory) useDocument(doc wire.Document) {
 	case action == 4 && !h.isLimited: // a summary with the metadata of its original, perhaps under the id of a file
 		summary := h.newUnit(nil, "")
 		id := pickOne(h, append(fileNames[0], fmt.Sprint("s", summary.number), fmt.Sprint("t", summary.number)))
-		if !slices.ContainsFunc(h.Documents(), func(other wire.Document) bool { return other.ID == id }) && h.random.IntN(3) == 0 {
+		isTaken := slices.ContainsFunc(h.Documents(), func(other wire.Document) bool { return other.ID == id })
+		if !isTaken && h.random.IntN(3) == 0 {
 			h.T.Log("summarise", doc.ID, "as", id)
 			doc.ID = id
 			put(doc, summary.text())

@@ -52,7 +52,8 @@ func Upload(f *Folder, args ...string) Result {
 	for _, file := range listing.Files {
 		if !file.IsEmpty {
 			data[file.Path] = f.read(file)
-			in.Files = append(in.Files, wire.SyncFile{Path: file.Path, SHA256: fmt.Sprintf("%x", sha256.Sum256(data[file.Path]))})
+			hash := fmt.Sprintf("%x", sha256.Sum256(data[file.Path]))
+			in.Files = append(in.Files, wire.SyncFile{Path: file.Path, SHA256: hash})
 			plan.Send = append(plan.Send, wire.FileToSend{Path: file.Path})
 		}
 	}
