@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 
@@ -33,7 +34,7 @@ type quotaRefusals struct {
 // write is the second pass.
 func (a *attempt) write(ctx context.Context) error {
 	unreadable := func(e *entry, err error) error {
-		if _, isFatal := err.(*FileError); isFatal {
+		if _, isFatal := errors.AsType[*FileError](err); isFatal {
 			return err
 		}
 		a.report(e, err)

@@ -7,10 +7,14 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"slices"
 
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/files/store"
 )
+
+// documentOverhead is the memory of a parsed document besides files.Document.Bytes.
+const documentOverhead = 400
 
 // errChanged refuses a file whose documents may not be those of its hash, or may differ from pass to pass.
 var errChanged = errors.New("the file has changed while it was read; import it again")
@@ -49,8 +53,9 @@ type fileReader struct {
 	file    *localFile
 	options files.Options
 
-	held   []parsed
-	isHeld bool
+	held []parsed
+	// isTried is set once hold has run, and isHeld if it has succeeded.
+	isTried, isHeld bool
 	// isCounted is set once the report has the parser's remarks.
 	isCounted bool
 }
@@ -62,62 +67,40 @@ type parsed struct {
 }
 
 func (r *fileReader) documents(yield func(*files.Document, error) bool) {
-	if !r.isCounted {
-		r.isCounted = true
-		r.scan()
+	if !r.isTried {
+		r.isTried = true
+		r.isHeld = r.hold()
 	}
-	if r.isHeld {
-		for _, p := range r.held {
-			if !yield(p.doc, p.err) {
-				return
-			}
+	all := slices.Values(r.held)
+	if !r.isHeld {
+		if r.file.HasChanged() {
+			yield(&files.Document{}, &store.FileError{Err: errChanged})
+			return
 		}
-		return
+		source := r.read()
+		all = r.parse(source, source.Items)
 	}
-	if r.file.HasChanged() {
-		yield(&files.Document{}, &store.FileError{Err: errChanged})
-		return
-	}
-	for p := range r.parse(r.job.withMetadata(r.file.Read(r.options)).Items) {
+	for p := range all {
 		if !yield(p.doc, p.err) {
 			return
 		}
 	}
 }
 
-// scan reads the whole file, and adds the parser's remarks to the report.
-func (r *fileReader) scan() {
-	source := r.job.withMetadata(r.file.Read(r.options))
-	size, documents := 0, 0
-	counted := func(yield func(files.Item) bool) {
-		for item := range r.creating(source.Items) {
-			size += item.Size()
-			r.count(func(report *Report) {
-				if errors.Is(item.Err, files.ErrSkip) {
-					report.Skipped++
-				} else if item.Err == nil && item.From != "" {
-					report.Converted[item.From]++
-				}
-			})
-			if !yield(item) {
-				return
-			}
-		}
-	}
-	for p := range r.parse(counted) {
-		documents++
-		if r.held = append(r.held, p); size > maxHeldBytes {
+func (r *fileReader) read() files.Source { return r.job.withMetadata(r.file.Read(r.options)) }
+
+// hold reads the file into r.held, unless it is too large.
+func (r *fileReader) hold() bool {
+	source := r.read()
+	size := 0
+	for p := range r.parse(source, r.creating(source.Items)) {
+		r.held = append(r.held, p)
+		if size += int(p.doc.Bytes) + documentOverhead; size > maxHeldBytes {
 			r.held = nil
+			return false
 		}
 	}
-	r.isHeld = size <= maxHeldBytes
-	r.dimension = source.Dimension()
-	r.count(func(report *Report) {
-		r.file.documents, r.file.reported = documents, 0
-		addCounts(report.PassedOver, source.PassedOver)
-		addCounts(report.LeftOut, source.LeftOut)
-		addCounts(report.Notes, source.Notes)
-	})
+	return true
 }
 
 func addCounts(to, from map[string]int) {
@@ -126,28 +109,46 @@ func addCounts(to, from map[string]int) {
 	}
 }
 
-// parse turns items into what store.File.Documents yields.
-func (r *fileReader) parse(items iter.Seq[files.Item]) iter.Seq[parsed] {
+// parse turns the items of a source into what store.File.Documents yields. The first pass that reaches their end adds
+// the parser's remarks to the report.
+func (r *fileReader) parse(source files.Source, items iter.Seq[files.Item]) iter.Seq[parsed] {
 	return func(yield func(parsed) bool) {
-		hasDocuments := false
+		documents, skipped := 0, 0
+		converted := map[string]int{}
 		for item := range items {
 			if errors.Is(item.Err, files.ErrSkip) {
+				skipped++
 				continue
 			}
-			hasDocuments = true
+			documents++
 			doc, err := item.Divide()
 			if err != nil {
 				doc = files.Document{Number: item.Number, HasNoText: errors.Is(err, files.ErrNoText)}
 				doc.First.ID = item.Doc.ID
+			} else if item.From != "" {
+				converted[item.From]++
 			}
 			if files.RefusesFile(err) {
 				err = &store.FileError{Err: err}
 			}
-			if err = cmp.Or(r.interrupted(), err); !yield(parsed{&doc, err}) || r.interrupted() != nil {
+			interrupt := r.interrupted()
+			if !yield(parsed{&doc, cmp.Or(interrupt, err)}) || interrupt != nil {
 				return
 			}
 		}
-		if hasDocuments && (r.file.hash() == "" || r.file.HasChanged()) {
+		if !r.isCounted {
+			r.isCounted = true
+			r.dimension = source.Dimension()
+			r.count(func(report *Report) {
+				r.file.documents, r.file.reported = documents, 0
+				report.Skipped += skipped
+				addCounts(report.Converted, converted)
+				addCounts(report.PassedOver, source.PassedOver)
+				addCounts(report.LeftOut, source.LeftOut)
+				addCounts(report.Notes, source.Notes)
+			})
+		}
+		if documents > 0 && (r.file.hash() == "" || r.file.HasChanged()) {
 			yield(parsed{&files.Document{}, &store.FileError{Err: errChanged}})
 		}
 	}

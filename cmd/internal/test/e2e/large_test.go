@@ -53,10 +53,12 @@ func TestEveryWayOfWritingALargeDocumentIsAtomic(t *testing.T) {
 		"put":    func(text string) string { return send("PUT", "/docs/b.txt", wire.TypeJSON, document(text, false)) },
 		"split":  func(text string) string { return send("PUT", "/docs/b.txt", wire.TypeJSON, document(text, true)) },
 		"import": func(text string) string { return send("POST", "/import", wire.TypeNDJSON, document(text, false)) },
-		"upload": func(text string) string { return send("POST", "/files?name=b.txt&"+owner, wire.TypeFile, text) },
+		"upload": func(text string) string {
+			return send("POST", "/files?name=b.txt&replace=true&"+owner, wire.TypeFile, text)
+		},
 		"snipctl": func(text string) string {
 			f.Write("b.txt", text)
-			out, _ := importCommand(f, "--owner", "user/ann").Output()
+			out, _ := importCommand(f, "--owner", "user/ann", "--replace").Output()
 			var report struct{ Failures []struct{ Code string } }
 			if err := json.Unmarshal(out, &report); err != nil || len(report.Failures) == 0 {
 				return ""

@@ -60,9 +60,8 @@ func whatIsWalked() []fileScenario {
 	}, {
 		name: "empty files are skipped",
 		runs: []folderRun{{
-			files:  fileTree{"a.md": "A text.", "__init__.py": "", "blank.py": " \n", "e.csv": "", "e.md": ""},
-			want:   withIDs("a.md"),
-			except: exceptions{{bySnipctl, "it stores an empty note by its name", withIDs("a.md", "e.md")}},
+			files: fileTree{"a.md": "A text.", "__init__.py": "", "blank.py": " \n", "e.csv": "", "e.md": ""},
+			want:  withIDs("a.md"),
 		}},
 	}, {
 		name: "unknown formats, settings and generated code are skipped",
@@ -361,7 +360,7 @@ func secondRuns(t *testing.T) []fileScenario {
 			want:  withIDs("t.csv:1", "t.csv:2"),
 		}, {
 			files: fileTree{"t.csv": "title,text\nB,Two.\n"},
-			want:  []wantedDocument{{id: "t.csv:1", text: "Two."}},
+			want:  []wantedDocument{{id: "t.csv:2", text: "Two."}},
 		}},
 	}, {
 		name: "deleted rows with ids, and the deleted files of an archive, go with sync",
