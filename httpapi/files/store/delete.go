@@ -16,11 +16,12 @@ const maxDeletions = snippet.MaxBatch - 2*maxPieceDocuments
 // delete deletes documents, except for those that have changed since they were read, and counts both. The names of its
 // steps begin with prefix.
 //
-// A step that deletes fewer than maxDeletions documents is the last one, even if that takes an empty step. So a retry
+// A step that deletes fewer documents than it may is the last one, even if that takes an empty step. So a retry
 // knows from the replays whether the first attempt has finished.
 func (s *Source) delete(ctx context.Context, prefix string, docs []*stored) (deleted, changed int, _ error) {
+	size := maxDeletions
 	for n, conflicts := 0, 0; ; n++ {
-		some := docs[:min(len(docs), maxDeletions)]
+		some := docs[:min(len(docs), size)]
 		step := Step{Name: prefix + strconv.Itoa(n)}
 		for _, d := range some {
 			step.Changes = append(step.Changes, d.deletion())
@@ -38,9 +39,11 @@ func (s *Source) delete(ctx context.Context, prefix string, docs []*stored) (del
 			}
 			changed += len(some) - len(same) - gone
 			docs = append(same, docs[len(some):]...)
+		case outcome.Refusal != nil && outcome.Refusal.Reason == Invalid && len(some) > 1:
+			size = len(some) / 2 // large documents may take more memory than one write has
 		case outcome.Refusal != nil:
 			return deleted, changed, fmt.Errorf("delete the documents that no file has: %w", outcome.Refusal.Err)
-		case outcome.Deleted < maxDeletions:
+		case outcome.Deleted < size:
 			return deleted, changed, nil
 		case !outcome.IsReplay:
 			conflicts = 0

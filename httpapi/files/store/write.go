@@ -244,6 +244,9 @@ func (a *attempt) writeLast(ctx context.Context, entries []*entry) (hasMore bool
 	if err != nil || refusal == nil {
 		return hasMore, err
 	}
+	if refusal.Reason == Invalid && len(entries) == 1 { // the deletions may have made the step too large
+		return true, a.writeSome(ctx, name+".0", entries)
+	}
 	return true, a.bisect(ctx, name, entries, refusal)
 }
 

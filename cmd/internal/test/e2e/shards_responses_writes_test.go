@@ -308,13 +308,16 @@ func (c *comparedCluster) mustSend(method, path string, body any) *proctest.Answ
 	return answer
 }
 
+// fileSum matches a part of _import that only one document of a file needs. After a retry, that may be another one.
+var fileSum = regexp.MustCompile(`"sum":"[\w-]+",`)
+
 // export reads the documents of the episode's collection.
 func (c *comparedCluster) export() {
 	c.documents = nil
 	answer := c.mustSend(http.MethodGet, c.episode.path()+"/export?consistency=linearizable", nil)
 	for line := range strings.Lines(string(answer.Body)) {
 		if strings.HasPrefix(line, `{"id":`) {
-			c.documents = append(c.documents, line)
+			c.documents = append(c.documents, fileSum.ReplaceAllString(line, ""))
 		}
 	}
 }
