@@ -144,7 +144,8 @@ var conditions = []condition{
 // the document ben2, stored under the owner ana. "earlier" lists the records of a previous upload with the same file
 // name, by a caller without an owner.
 var uploadConditions = []condition{
-	{"file=ben:ben2", "ben2", 0},
+	{"file=ben:new", "ben:new", 0},
+	{"file=ben:ben2", none, mayRefuse}, // a program has written it
 	{"file=:ben2 owner=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana", "ana:ben2", 0},
 	{"file=:ben2 as=ana owner=null", "ana:ben2", 0},
@@ -154,20 +155,20 @@ var uploadConditions = []condition{
 	{"file=ben:ben2 as=ana", none, mayRefuse},
 	{"file=ben:ben2 as=ana force_owner=null", none, mayRefuse},
 	{"file=ben:ben2 as=ana force_owner=false", none, mayRefuse},
-	{"file=ben:ben2 as=ana owner_field=author", "ben2", 0},
-	{"file=ben:ben2 owner=ana owner_field=author", "ben2", 0},
+	{"file=ben:new as=ana owner_field=author", "ben:new", 0},
+	{"file=ben:new owner=ana owner_field=author", "ben:new", 0},
 
 	// Two records have the same id, so they would collide if both were stored under one owner.
 	{"file=ben:same,team:same as=ana", none, mayRefuse},
 	{"file=ben:same,team:same owner=ana force_owner=true", none, mayRefuse},
 
 	// A sync deletes nothing of other owners.
-	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true as=ana", none, mayRefuse},
-	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true owner=ana force_owner=true", "ana:ben2", warns},
+	{"earlier=ben:one,ben:two file=ben:ben2 sync=true as=ana", none, mayRefuse},
+	{"earlier=ben:one,ben:two file=ben:ben2 sync=true owner=ana force_owner=true", "ana:ben2", warns},
 
 	// A collection object that forces its owner does so in every upload.
 	{"file=ben:ben2 forced=ana", "ana:ben2", warns},
-	{"earlier=ben:ben1,ben:ben2 file=ben:ben2 sync=true forced=ana", "ana:ben2", warns},
+	{"earlier=ben:one,ben:two file=ben:ben2 sync=true forced=ana", "ana:ben2", warns},
 	{"file=ben:ben2 forced=ana owner=ben", none, mayRefuse},
 	{"file=ben:ben2 forced=ana force_owner=false", none, mayRefuse},
 	{"file=ben:ben2 forced=ana owner_field=author", none, mayRefuse},
