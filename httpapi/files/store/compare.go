@@ -258,7 +258,7 @@ func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error)
 	isElsewhere := a.isElsewhere(d, a.file.Name)
 	isReplaced := a.Replace && a.isNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
 	switch {
-	case isElsewhere || isReplaced:
+	case isElsewhere || isReplaced || a.has(d) && d.File == a.file.Name:
 		there := Source{Collection: a.Collection, Name: d.Folder, Options: a.Options, OwnersToken: a.OwnersToken}
 		byFile, err := there.list(ctx, d.File)
 		if err != nil {

@@ -21,7 +21,7 @@ type Source struct {
 	// Path is the absolute path of the folder, if it is known. It means this source too.
 	Path string
 	// IsAlias reports whether a further name means this source, as a link to the folder does. It may be nil. Otherwise
-	// the source's documents are sought among all imported ones.
+	// a sync seeks the source's documents among all imported ones.
 	IsAlias func(name string) bool
 	// Options are those with which the files are read.
 	Options files.Options
@@ -210,7 +210,9 @@ func (s *Source) filter(only []string) []byte {
 	if len(only) > 0 {
 		marked[file] = match{"$in": only}
 	}
-	if s.Name != "" && s.IsAlias == nil {
+	// Only a sync must know all files under all names. Another import finds those of an alias by their ids.
+	needsAliases := s.IsAlias != nil && (s.Sync || len(only) > 0)
+	if s.Name != "" && !needsAliases {
 		marked[folder] = match{"$in": []string{s.Name, cmp.Or(s.Path, s.Name)}}
 	}
 	if len(only) == 0 {
