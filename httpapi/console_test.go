@@ -109,6 +109,14 @@ func TestConsoleEditsLoseNothingInSilence(t *testing.T) {
 }
 
 //test:clients
+func TestConsoleImportsChangeOnlyWhatTheyName(t *testing.T) {
+	t.Parallel()
+	browser := findBrowser(t)
+	n := startNode(t, func(o *settings) { o.RootToken = rootToken })
+	consoleProgram(t).Run(t, "node", "imports.js", browser, n.url, rootToken)
+}
+
+//test:clients
 func TestConsoleShowsEachTokenWhatIsItsOwn(t *testing.T) {
 	t.Parallel()
 	browser := findBrowser(t)

@@ -71,7 +71,7 @@
 /**
  * @typedef {{
  *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
- *   stale?: number, deleted?: number,
+ *   stale?: number, deleted?: number, would_replace?: string[], would_delete?: string[],
  * }} FileResult
  */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */

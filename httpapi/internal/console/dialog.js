@@ -70,7 +70,7 @@ export function asked() {
     "question",
     () => now.answer(false),
     h("h2", { id: "question-title" }, now.title),
-    h("p.text", null, now.text),
+    h("div.text", null, now.text),
     h(
       "div.actions",
       null,
