@@ -2,6 +2,7 @@
 
 import os
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
@@ -43,6 +44,20 @@ def test_a_folder_that_git_ignores_entirely_gives_a_warning(notes: Any, tmp_path
     write(tmp_path, {".git/HEAD": "", ".gitignore": "data/*", "data/a.md": "A text."})
     with pytest.warns(RuntimeWarning, match="nothing of.*no_ignore"):
         notes.put_folder(tmp_path / "data")
+
+
+def test_metadata_may_be_a_function_of_the_path(notes: Any, tmp_path: Path) -> None:
+    write(tmp_path, READMES | {"plain.md": "No metadata."})
+    dates = {name: datetime(2020, 1, 2, tzinfo=UTC) for name in READMES}
+
+    def metadata(path: str) -> dict[str, Any] | None:
+        return {"section": f"<{path.partition('/')[0]}é>", "created_at": dates[path]} if path in dates else None
+
+    assert notes.put_folder(tmp_path, metadata=metadata, sync=True).documents == 3
+    dates["shipping/README.md"] = datetime(2021, 1, 2, tzinfo=UTC)
+    assert [*notes.put_folder(tmp_path, metadata=metadata, sync=True).files] == ["shipping/README.md"]
+    assert {name: notes.get(name).created_at for name in READMES} == dates
+    assert notes.get("billing/README.md").metadata["section"] == "<billingé>"
 
 
 def test_a_bad_file_does_not_stop_a_folder(notes: Any, tmp_path: Path) -> None:

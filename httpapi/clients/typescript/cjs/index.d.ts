@@ -701,8 +701,10 @@ export interface FileResult {
 }
 
 export interface FolderOptions
-  extends Pick<FileOptions, keyof PutOptions | "owner" | "forceOwner" | "metadata" | "expiresAt" | "idPrefix">,
+  extends Pick<FileOptions, keyof PutOptions | "owner" | "forceOwner" | "expiresAt" | "idPrefix">,
     Pick<FileOptions, "encoding" | "source" | "replace"> {
+  /** As in `putFile`, or a function of a file's path. A field `created_at` dates the documents. */
+  metadata?: FileOptions["metadata"] | ((path: string) => FileOptions["metadata"] | Promise<FileOptions["metadata"]>);
   /** Sends only new and changed files, and deletes the documents of missing ones. */
   sync?: boolean;
   /** With `sync`: deletes even if more than 20 files are missing, or all. */

@@ -40,13 +40,21 @@ async function putFolder(scope, folder, options) {
         throw new TypeError('snipdb: folder is empty; for the working directory, write "."');
     if (force && !sync)
         throw new TypeError("snipdb: force needs sync");
-    const common = imposed(scope, options);
+    const { metadata } = options;
+    const common = imposed(scope, { ...options, metadata: typeof metadata === "function" ? undefined : metadata });
     const stored = { documents: 0, files: new Map(), skipped: new Map(), unchanged: 0, deleted: 0, heldBack: 0 };
     const paths = await (0, folder_js_1.filesOf)(folder, { skip, noIgnore }, stored.skipped);
     const headers = { "X-Snipdb-Folder": encodeURI((0, folder_js_1.sourceOf)(folder)) };
     if (sync && !common.has("source"))
         common.set("source", (0, folder_js_1.sourceOf)(folder));
     const listing = sync ? await (0, folder_js_1.describe)(paths, stored.skipped) : { failed: ([]) };
+    const fields = new Map();
+    if (typeof metadata === "function")
+        for (const name of paths.keys())
+            fields.set(name, (0, values_js_1.jsonOf)((await metadata(name)) ?? {}, "metadata"));
+    if ("files" in listing)
+        for (const file of listing.files)
+            Object.assign(file, { metadata: fields.get(file.path) });
     const compare = async (deletion) => {
         const body = JSON.stringify({ ...listing, force, ...deletion });
         const request = { path: `${scope.path}/sync`, query: common, body, headers, timeout, signal };
@@ -63,7 +71,8 @@ async function putFolder(scope, folder, options) {
     try {
         for (const { path: name, takes_over } of plan.send) {
             const query = new URLSearchParams(common);
-            const own = { name, takes_over, in_folder: true, all_ids: true, sync, replace };
+            const json = JSON.stringify(fields.get(name));
+            const own = { name, takes_over, metadata: json, in_folder: true, all_ids: true, sync, replace };
             for (const [key, value] of Object.entries(own))
                 if (value)
                     query.set(key, String(value));

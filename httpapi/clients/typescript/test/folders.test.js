@@ -36,6 +36,18 @@ async function contents(notes) {
   return all;
 }
 
+test("metadata may be a function of the path", options, async (t) => {
+  const folder = await folderWith(t, { "a.md": "One.", "b.md": "Two.", "c.md": "Three." });
+  const dates = { "a.md": new Date("2020-01-02"), "b.md": new Date("2020-01-02") };
+  const metadata = (path) => Promise.resolve(dates[path] && { name: path, created_at: dates[path] });
+  const notes = open();
+  assert.equal((await notes.putFolder(folder, { metadata, sync: true })).documents, 3);
+  dates["b.md"] = new Date("2021-01-02");
+  assert.deepEqual([...(await notes.putFolder(folder, { metadata, sync: true })).files.keys()], ["b.md"]);
+  const doc = await notes.get("b.md");
+  assert.deepEqual([doc.metadata.name, new Date(doc.createdAt)], ["b.md", dates["b.md"]]);
+});
+
 test("a folder is stored by paths", options, async (t) => {
   const readmes = { "billing/README.md": "Refunds are paid.", "shipping/README.md": "Parcels arrive." };
   const folder = await folderWith(t, { ...readmes, ".env": "KEY=1", "key.pem": "secret", "build/out.md": "Made." });
