@@ -110,6 +110,7 @@ func (c *call) file() (write.File, error) {
 		Replace:     c.flag(wire.ParamReplace),
 		Sync:        c.flag(wire.ParamSync),
 		InFolder:    c.flag(wire.ParamInFolder),
+		DryRun:      c.flag(wire.ParamDryRun),
 		AllIDs:      c.flag(wire.ParamAllIDs),
 		ForceOwner:  c.flag(wire.ParamForceOwner) && !c.prefersStrictHandling(),
 

@@ -67,7 +67,7 @@ func TestAnUploadRecordsItsFileAndLines(t *testing.T) {
 	var doc wire.Document
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
 	from := store.OriginOf("a.md", snippet.Owner{}, doc.Metadata)
-	if from.File != "a.md" || from.Folder != "/nötes" || from.Lines != "2,2,5" {
+	if from.File != "a.md" || from.Folder != "/nötes" || from.Lines != "2,0,5" {
 		t.Errorf("%d snippets have %s", doc.SnippetCount, doc.Metadata)
 	}
 }
@@ -225,5 +225,56 @@ func TestTheRouteSyncStaysWithItsOwnerAndPrefix(t *testing.T) {
 	for _, f := range folders {
 		delete(f.files, "b.md")
 		f.sync(wire.SyncInput{}, "0 sent, 1 deleted, 0 held")
+	}
+}
+
+func TestADryRunNamesWhatItWouldChange(t *testing.T) {
+	const target = "/v1/collections/c/files?name=t.csv&sync=true"
+	n := startNode(t, nil)
+	n.want(t, 200, nil, "POST", target+"&dry_run=true", "id,text\n1,one\n")
+	n.want(t, 404, nil, "GET", "/v1/collections/c", "")
+	n.want(t, 200, nil, "POST", target, "id,text\n1,one\n2,two\n3,three\n")
+	before := n.want(t, 200, nil, "GET", "/v1/collections/c/docs", "").body
+	var got wire.FileResult
+	n.want(t, 200, &got, "POST", target+"&dry_run=true&wait=embedded", "id,text\n1,one\n2,zwei\n4,four\n")
+	if strings.Join(got.WouldReplace, ",") != "2" || strings.Join(got.WouldDelete, ",") != "3" {
+		t.Errorf("the result is %+v", got)
+	}
+	if after := n.want(t, 200, nil, "GET", "/v1/collections/c/docs", "").body; string(after) != string(before) {
+		t.Errorf("the collection had %s, and has %s", before, after)
+	}
+}
+
+func TestTheCallersMetadataDatesAFile(t *testing.T) {
+	const target, page = "/v1/collections/c/files?name=a.md&metadata=", "---\ndate: 2019-01-01\n---\nText"
+	n := startNode(t, nil)
+	for _, c := range []struct {
+		value       string
+		year, notes int
+	}{{`"2020-01-02"`, 2020, 0}, {`"week 7"`, 2019, 1}, {`1609545600`, 2021, 0}} {
+		var result wire.FileResult
+		var doc wire.Document
+		n.want(t, 200, &result, "POST", target+strings.ReplaceAll(`{"created_at":`+c.value+`}`, " ", "+"), page)
+		n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
+		if doc.CreatedAt.Year() != c.year || len(result.Notes) != c.notes {
+			t.Errorf("%s: created at %v, with the notes %q", c.value, doc.CreatedAt, result.Notes)
+		}
+	}
+}
+
+func TestAnUploadedTextCitesOnlyTrueLines(t *testing.T) {
+	n := startNode(t, nil)
+	n.upload(t, "name=a.md", "# Rent\n\nowed\n\n# Notice\n\nnotice\n")
+	var doc wire.Document
+	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/copy", `{"content":"summary","metadata":`+string(doc.Metadata)+`}`)
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/a.md/snippets/1", "")
+	n.want(t, 200, nil, "POST", "/v1/collections/c/docs/a.md/snippets", `{"content":"pets"}`)
+	for text, want := range map[string]wire.Hit{"owed": {File: "a.md", Line: 3}, "pets": {File: "a.md"}, "summary": {}} {
+		var found wire.SearchResult
+		n.want(t, 200, &found, "POST", "/v1/collections/c/search", `{"text":"`+text+`"}`)
+		if hit := found.Hits[0]; hit.File != want.File || hit.Line != want.Line {
+			t.Errorf("%s is cited in %q at line %d", text, hit.File, hit.Line)
+		}
 	}
 }

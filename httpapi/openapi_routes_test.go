@@ -208,6 +208,7 @@ var parameterSchemas = map[string]object{
 	wire.ParamRedirect:       flagSchema,
 	wire.ParamResults:        schemaRef("ImportResults"),
 	wire.ParamStopOnError:    flagSchema,
+	wire.ParamDryRun:         flagSchema,
 	wire.ParamAllIDs:         flagSchema,
 	wire.ParamForceOwner:     flagSchema,
 	wire.ParamExpiresAt:      timeSchema,

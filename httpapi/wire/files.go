@@ -1,5 +1,7 @@
 package wire
 
+import "encoding/json"
+
 // HeaderFolder is the absolute path of an uploaded file's folder, percent-encoded. It is the default for ParamSource.
 // Clients send it unasked, so it is a header, which a node that knows no sources ignores.
 const HeaderFolder = "X-Snipdb-Folder"
@@ -25,6 +27,10 @@ type FileResult struct {
 	Stale int `json:"stale,omitempty"`
 	// Deleted is how many such documents were deleted. Without sync=true, only those whose ids are made of the name are.
 	Deleted int `json:"deleted,omitempty"`
+	// WouldReplace has the ids of all stored documents that the file would replace. It is there with dry_run=true.
+	WouldReplace []string `json:"would_replace,omitempty"`
+	// WouldDelete is the same for those that it would delete.
+	WouldDelete []string `json:"would_delete,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`
 	// VectorReport is about the vectors of the stored documents. Notes explain it.
@@ -69,6 +75,8 @@ type SyncFile struct {
 	Path string `json:"path"`
 	// SHA256 is the hash of the file's bytes, in hexadecimal. A file without one is always to be sent.
 	SHA256 string `json:"sha256,omitempty"`
+	// Metadata is the parameter metadata of the file's upload, if it isn't that of this request.
+	Metadata json.RawMessage `json:"metadata,omitempty"`
 }
 
 // SyncResult is the response of POST …/sync. A file that isn't in Send, Unknown or Postponed is unchanged.

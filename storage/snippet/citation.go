@@ -2,6 +2,7 @@ package snippet
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
@@ -38,6 +39,16 @@ func lineCheck(text string) string {
 	return base64.RawURLEncoding.EncodeToString(sum)[:lineCheckLength]
 }
 
+// OriginBinding returns the value of "for", which ties an origin to its document. It includes the owner if the file has
+// named that.
+func OriginBinding(id string, owner Owner, isNamedOwner bool) string {
+	if isNamedOwner {
+		id = DocumentKey(id, owner)
+	}
+	sum := sha256.Sum256([]byte(id))
+	return base64.RawURLEncoding.EncodeToString(sum[:3])
+}
+
 // Citation says where the snippets of an imported document are. The zero Citation knows nothing.
 type Citation struct {
 	// File is the path below the imported folder.
@@ -56,6 +67,13 @@ func CitationOf(d *Document) Citation {
 		File:   textMember(origin, `"file"`),
 		lines:  textMember(origin, `"lines"`),
 		checks: textMember(origin, `"line_checks"`),
+	}
+	// Metadata that a program has copied to another document names no file.
+	if binding := textMember(origin, `"for"`); binding != "" {
+		isNamedOwner := string(member(origin, []byte(`"named_owner"`))) == "true"
+		if binding != OriginBinding(d.Key().ID(), d.Owner, isNamedOwner) {
+			c.File = ""
+		}
 	}
 	// A text that came in an archive or an export is named after its own file.
 	if path := textMember(d.Metadata, `"path"`); path != "" && strings.Contains(d.Key().ID(), path) {

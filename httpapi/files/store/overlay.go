@@ -7,6 +7,8 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -14,11 +16,18 @@ import (
 type Overlay struct {
 	fields map[string]json.RawMessage
 	paths  pathTrie
+	// CreatedAt dates all documents, unless it is nil. Note is for the user if the field created_at has no time.
+	CreatedAt *wire.Time
+	Note      string
 }
 
 // NewOverlay returns the overlay whose fields replace those of the same names in each document.
 func NewOverlay(fields map[string]json.RawMessage) Overlay {
-	return Overlay{fields, newPathTrie(maps.Keys(fields))}
+	o := Overlay{fields: fields, paths: newPathTrie(maps.Keys(fields))}
+	if raw, ok := fields["created_at"]; ok {
+		o.CreatedAt, o.Note = files.CreatedAtOf(raw)
+	}
+	return o
 }
 
 // Apply returns a document's metadata with the overlay's fields.

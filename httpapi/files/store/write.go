@@ -104,18 +104,20 @@ func (s *Source) placeFor(p Place, owner snippet.Owner) Place {
 func (a *attempt) needsOrigin(e *entry) bool {
 	d, p := e.former, &a.place
 	hasMoved := d.Folder != p.Folder || d.File != p.File || d.isTracked() != p.isTracked()
-	return hasMoved || d.earlier != nil || !a.isUnchanged && d.lines != linesOf(e.parsed)
+	lines, _ := linesOf(e.parsed)
+	return hasMoved || d.earlier != nil || !a.isUnchanged && d.lines != lines
 }
 
 // originOf returns the origin of a document whose metadata has these fields.
 func (s *Source) originOf(e *entry, p Place, fields map[string]json.RawMessage) Origin {
 	doc := e.parsed
 	o := Origin{
-		Place: s.placeFor(p, e.owner), Lines: linesOf(doc), Fields: hashNames(fields), Doc: e.hash,
+		Place: s.placeFor(p, e.owner), Fields: hashNames(fields), Doc: e.hash,
 		Text: textHash(doc.Texts()), Rank: e.rank, Expires: doc.First.ExpiresAt != nil,
 		Vector: !doc.Exported && len(doc.First.Snippets) > 0 && len(doc.First.Snippets[0].Vector) > 0,
 	}
 	o.For = o.bindingTo(e.id, e.owner)
+	o.Lines, o.LineChecks = linesOf(doc)
 	return o
 }
 
@@ -181,12 +183,11 @@ func (a *attempt) planChanges(e *entry) {
 
 // patchOrigin returns the change that gives a current document another origin, and the additions of its second copy.
 func (a *attempt) patchOrigin(d *stored, o Origin, twin *additions) Change {
-	if a.isUnchanged { // a new parser may have read the file differently
-		o = Origin{Place: o.Place, For: o.For}
+	if a.isUnchanged { // a new parser may have read the file differently; the checks then void the lines
+		o = Origin{Place: o.Place, For: o.For, Lines: o.Lines, LineChecks: o.LineChecks}
 	}
 	origin := o.patchFields()
 	if a.isUnchanged {
-		delete(origin, "lines")
 		delete(origin, "fields")
 	}
 	change := d.additionsPatch(twin)

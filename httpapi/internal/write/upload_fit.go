@@ -41,7 +41,7 @@ func (w modelWindow) fitItems(ctx context.Context, items []sandbox.Item) ([]sand
 // fitDocument applies fit to all snippets of a document. It leaves the groups and the estimate of bytes as they are,
 // because they decide the steps of the upload, which all releases must agree on.
 func (w modelWindow) fitDocument(ctx context.Context, doc *files.Document) (err error) {
-	var lines []int // the parts of a snippet get its line
+	var lines []int // where the further parts of a snippet begin is unknown
 	doc.Snippets = 0
 	before := 0 // snippets
 	fit := func(group []wire.SnippetInput) (fitted []wire.SnippetInput) {
@@ -50,7 +50,8 @@ func (w modelWindow) fitDocument(ctx context.Context, doc *files.Document) (err 
 			parts, err = w.fit(ctx, doc.First.Title, group[i:i+1])
 			fitted = append(fitted, parts...)
 			if before < len(doc.Lines) {
-				lines = append(lines, slices.Repeat(doc.Lines[before:before+1], len(parts))...)
+				lines = append(lines, doc.Lines[before])
+				lines = append(lines, make([]int, max(len(parts)-1, 0))...)
 			}
 			before++
 		}
