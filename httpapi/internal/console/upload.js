@@ -8,7 +8,9 @@ import { bytes, count, counted } from "./format.js";
 
 /** @typedef {import("./api.js").FileResult} FileResult */
 /** @typedef {{ path: string, text: string }} Remark something to say about a file */
-/** @typedef {{ send: Send[], unknown: string[], missing: string[], missing_revisions?: object, held_back: number }} Plan */
+/**
+ * @typedef {{ send: Send[], unknown: string[], missing: string[], missing_revisions?: object, held_back: number }} Plan
+ */
 /** @typedef {{ path: string, takes_over?: string }} Send */
 /**
  * What the user has chosen. `sources` has the source's name for each folder, and under "" for single files.

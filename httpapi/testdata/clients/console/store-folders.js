@@ -27,7 +27,8 @@ for await (const line of createInterface({ input: process.stdin })) {
   // The button is disabled if all files are left out.
   if (await start.isEnabled()) {
     await start.press("Enter");
-    const [finished, agree] = [dialog.getByText("Import finished"), dialog.getByRole("button", { name: "Replace and delete" })];
+    const finished = dialog.getByText("Import finished");
+    const agree = dialog.getByRole("button", { name: "Replace and delete" });
     await finished.or(agree).waitFor();
     if (await agree.isVisible()) await agree.click();
     await finished.waitFor();

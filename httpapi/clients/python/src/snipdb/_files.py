@@ -9,6 +9,7 @@ from typing import Any
 from ._cluster import warn
 from ._errors import Error
 from ._gitignore import Rule, is_ignored, read_rules, rules_above
+from ._settings import given
 
 MAX_FILE_BYTES = 64 << 20  # what a node accepts
 PACKAGE_FOLDERS = ("node_modules", "site-packages")
@@ -89,10 +90,13 @@ def source_of(folder: str | os.PathLike[str]) -> str:
     return os.path.abspath(folder).encode(errors="replace").decode()  # noqa: PTH100
 
 
-def describe(files: Mapping[str, Path], skipped: Mapping[str, str]) -> dict[str, list[Any]]:
+def describe(files: Mapping[str, Path], skipped: Mapping[str, str], metadata: Mapping[str, Any]) -> dict[str, Any]:
     """Return a folder as the route `sync` takes it. An empty file counts as missing."""
     return {
-        "files": [{"path": name, "sha256": sha256(path.read_bytes()).hexdigest()} for name, path in files.items()],
+        "files": [
+            given({"path": name, "sha256": sha256(path.read_bytes()).hexdigest(), "metadata": metadata.get(name)})
+            for name, path in files.items()
+        ],
         "skipped": [name for name, reason in skipped.items() if reason not in (EMPTY, TOO_LARGE)],
         "failed": [name for name, reason in skipped.items() if reason == TOO_LARGE],
     }
