@@ -29,6 +29,7 @@ import (
 var leftOutOfAll = map[string]string{
 	"putDocument?owner_type": "the owner is in the body",
 	"putDocument?owner_id":   "the owner is in the body",
+	"importFile?dry_run":     "it is for the console, which asks its user",
 }
 
 // leftOutOfScripts are the operations and parameters that only the Go client has, with the reasons.
