@@ -7,8 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/snipdb/snipdb/httpapi/wire"
+	"time"
 )
 
 // This file tells the user of times that the importer can't read. Many fields with the name of a time hold something
@@ -104,14 +103,14 @@ func (in *input) warnOfTime(instead, field string) {
 }
 
 // CreatedAtOf reads the field created_at of a caller's metadata as a record's. If it can't, it returns a note instead.
-func CreatedAtOf(raw []byte) (_ *wire.Time, note string) {
+func CreatedAtOf(raw []byte) (_ time.Time, note string) {
 	f, _ := jsonFields(fmt.Appendf(nil, `{"created_at":%s}`, raw)) // the metadata has been validated
 	if at := f.created("").at; !at.IsZero() {
-		return &wire.Time{Time: at}, ""
+		return at, ""
 	}
 	if f.unreadTime() == "" {
-		return nil, ""
+		return time.Time{}, ""
 	}
-	return nil, "your metadata's created_at dates no document, because it is no past time in a known form; " +
+	return time.Time{}, "your metadata's created_at dates no document, because it is no past time in a known form; " +
 		"write it as 2024-01-31T09:30:00Z"
 }

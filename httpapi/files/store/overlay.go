@@ -6,9 +6,9 @@ import (
 	"iter"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files"
-	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -16,8 +16,8 @@ import (
 type Overlay struct {
 	fields map[string]json.RawMessage
 	paths  pathTrie
-	// CreatedAt dates all documents, unless it is nil. Note is for the user if the field created_at has no time.
-	CreatedAt *wire.Time
+	// CreatedAt dates all documents, unless it is zero. Note is for the user if the field created_at has no time.
+	CreatedAt time.Time
 	Note      string
 }
 
