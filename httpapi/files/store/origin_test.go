@@ -21,7 +21,8 @@ func TestLinesAreRecordedOnlyIfThereIsRoom(t *testing.T) {
 		"too many":       {append(many, 12346), 100, ""},
 		"large metadata": {many, snippet.OldMetadataBytes - 1000, ""},
 	} {
-		doc := &files.Document{Lines: c.lines}
+		doc := files.NewDocument("", snippet.Owner{}, "", nil, make([]string, len(c.lines)))
+		doc.Lines = c.lines
 		files.SetMetadata(&doc.First, "note", strings.Repeat("x", c.metadataBytes))
 		new(Source).Mark(doc, "a.md")
 		if got := OriginOf("", snippet.Owner{}, doc.First.Metadata); got.File != "a.md" || got.Lines != c.want {
