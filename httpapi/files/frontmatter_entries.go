@@ -19,7 +19,11 @@ func (in *input) readEntries(m *matter) (f fields, unread string, err error) {
 	var rest strings.Builder
 	var flawed []string
 	hasProse := false
+	table := "" // a key of TOML belongs to the last table above it
 	for i, entry := range m.entries() {
+		if header := tomlTable.FindStringSubmatch(entry); m.toml && header != nil {
+			table = header[1]
+		}
 		if i < maxMatterEntries {
 			longer := matter{text: valid.text + entry, toml: m.toml}
 			if found, err := longer.fields(); err == nil {
@@ -30,7 +34,7 @@ func (in *input) readEntries(m *matter) (f fields, unread string, err error) {
 			}
 		}
 		name, hasValue := entryName(entry)
-		if in.mayNameOwner(entry, valid) {
+		if in.mayNameOwner(entry, table) {
 			return nil, "", fmt.Errorf("the entry %.60q of the front matter can't be read, and may name the owner; "+
 				"correct it, for example with quotation marks around its value", name)
 		}
@@ -45,8 +49,8 @@ func (in *input) readEntries(m *matter) (f fields, unread string, err error) {
 	return f, rest.String() + "\n", nil
 }
 
-// tomlEntry matches a line that begins an entry or a table of TOML.
-var tomlEntry = regexp.MustCompile(`^\s*(\[+[\w."-]+\]+\s*$|[^=]+=)`)
+// tomlTable matches the header of a table, even a flawed one, and captures the first part of its name.
+var tomlTable = regexp.MustCompile(`(?m)^[ \t]*\[+[ "']*([\pL_][\pL\w-]*)[^,\n]*(#.*)?$`)
 
 // entries divides front matter before each line that begins an entry of TOML, or a top-level entry of YAML.
 func (m *matter) entries() (entries []string) {
@@ -58,7 +62,7 @@ func (m *matter) entries() (entries []string) {
 		// Empty lines, comments, the items of a list and closing brackets belong to the entry above them.
 		begins := strings.IndexAny(content, "\n#-]}") != 0
 		if m.toml {
-			begins = begins && tomlEntry.MatchString(line)
+			begins = begins && (strings.Contains(line, "=") || tomlTable.MatchString(line))
 		} else if begun {
 			begins = begins && indent <= topIndent
 		}
@@ -84,26 +88,20 @@ func entryName(entry string) (name string, hasValue bool) {
 	return line, false
 }
 
-// likeKey matches the words of a flawed entry that may be meant as keys: the first, and those before ":" or "=".
-var likeKey = regexp.MustCompile(`\A\W*([\pL\w-]+)|([\pL\w-]+)["']?[ \t]*[:=]`)
+// likeKey matches the words of a flawed entry that may be meant as keys: the first, and those before ":" or "=" that
+// begin a line or a member of an inline object.
+var likeKey = regexp.MustCompile(`(?m)\A\W*([\pL\w-]+)|(?:^|[{,])[ \t"'-]*([\pL\w-]+)["']?[ \t]*[:=]`)
 
-// mayNameOwner reports whether a flawed entry may have the field "owner" or Options.OwnerField, or a part of one. valid
-// has the entries above it.
-func (in *input) mayNameOwner(entry string, valid matter) bool {
+// mayNameOwner reports whether a flawed entry, which may be in a table of TOML, may have the field "owner" or
+// Options.OwnerField, or a part of one.
+func (in *input) mayNameOwner(entry, table string) bool {
 	_, field := in.ownerField()
 	field, _, _ = strings.Cut(field, ".")
 	isOwner := func(key string) bool {
 		return key == "owner" || key != "" && normalizeName(key) == normalizeName(field)
 	}
-	if name, _ := entryName(entry); isOwner(name) {
+	if name, _ := entryName(entry); isOwner(name) || isOwner(table) {
 		return true
-	}
-	// A key of TOML belongs to the last table above it.
-	if at := strings.LastIndex("\n"+valid.text, "\n["); valid.toml && at >= 0 {
-		header, _, _ := strings.Cut(valid.text[at:], "]")
-		if isOwner(strings.TrimLeft(header, "[")) {
-			return true
-		}
 	}
 	return slices.ContainsFunc(likeKey.FindAllStringSubmatch(entry, maxMatterEntries), func(match []string) bool {
 		return isOwner(match[1] + match[2])

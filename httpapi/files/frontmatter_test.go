@@ -14,6 +14,7 @@ func TestAFlawInFrontMatterCostsOnlyItsEntry(t *testing.T) {
 		{"title", "---", `title: "Budget`, "secret: true"},
 		{"title", "---", "title: *Budget*", "secret: true"},
 		{"tags", "---", "tags: [a,\n  b", "secret: true"},
+		{"title", "---", "title: Product owner: tasks", "secret: true"},
 		{"author", "---", "author: @ana", "secret: true"},
 		{"title", "---", "  title: Re: budget", "  secret: true"},
 		{"summary", "---", "summary: " + strings.Repeat("long", guessedMetadataBytes/8), "secret: true"},
@@ -66,6 +67,9 @@ func TestAnUnreadableOwnerRefusesItsFile(t *testing.T) {
 		{"---\nowner: {type: user, name: ana}\n---\nx", ""},
 		{"---\nowner: {type: user, id: ana}\n\nx", ""},
 		{"+++\n[owner]\ntype = \"user\"\nid = ana\n+++\nx", ""},
+		{"+++\n  [owner]\n  type = user\n  id = \"ana\"\n+++\nx", ""},
+		{"+++\na = 1\n[owner\ntype = \"user\"\nid = \"ana\"\n+++\nx", ""},
+		{"---\n{title: @budget, owner: {type: user, id: ana}}\n---\nx", ""},
 		{"---\nUser-Id: @ana\n---\nx", "user_id"},
 		{"---\ntitle: T\nuser_id ana\n---\nx", "user_id"},
 		{"---\nuser_id: *ana\n---\nx", "agent/user_id"},
@@ -75,8 +79,17 @@ func TestAnUnreadableOwnerRefusesItsFile(t *testing.T) {
 			t.Errorf("%q: got %s", c.content, got)
 		}
 	}
-	got, err := ReadFile("f.md", []byte("---\ntitle: Re: the owner\nowner: {type: user, id: ana}\n---\nx"), Options{})
-	if err != nil || got.Documents[0].Owner == nil {
-		t.Errorf("an owner beside a flaw: %+v, %v", got, err)
+}
+
+func TestAnOwnerBesideAFlawIsKept(t *testing.T) {
+	for _, content := range []string{
+		"---\ntitle: Re: the owner\nowner: {type: user, id: ana}\n---\nx",
+		"+++\ntitle = Budget\n[owner] # who may read\ntype = \"user\"\nid = \"ana\"\n+++\nx",
+		"+++\ntitle = Budget\n[ owner ]\ntype = \"user\"\nid = \"ana\"\n[more]\na = b\n+++\nx",
+	} {
+		got, err := ReadFile("f.md", []byte(content), Options{})
+		if err != nil || got.Documents[0].Owner == nil {
+			t.Errorf("%q: %+v, %v", content, got, err)
+		}
 	}
 }
