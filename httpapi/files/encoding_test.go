@@ -87,6 +87,8 @@ func TestWhichEncodingApplies(t *testing.T) {
 		{"a mail that calls itself ASCII", "f.eml", mailPart("text/plain; charset=us-ascii", text), "", text},
 		{"a flawed parameter", "f.eml", mailPart("text/html; charset=latin1; name=a b", "<i>\xe9</i>"), "", "*é*"},
 		{"a name for a mail", "f.eml", mailPart("text/plain; charset=utf-8", "\xe9"), "latin-1", "é"},
+		{"a name and an encoded word", "f.eml", "Subject: =?iso-8859-1?q?Gr=FC=DFe?=\n\n" +
+			encoded(t, "koi8-r", "Счёт"), "koi8-r", "Grüße\nСчёт"},
 		{"a name for a mailbox", "f.mbox", "From a\n" + mailPart("text/plain; charset=utf-8", text), "latin-1", text},
 		{"replaced characters in UTF-16", "f.txt", encoded(t, "utf-16le", "\uFEFFa\uFFFD\u0081b"), "", "a\uFFFD\u0081b"},
 		{"the name of Windows", "f.txt", encoded(t, "shift_jis", "会議"), "CP932", "会議"},
@@ -137,6 +139,7 @@ func TestATextWithTwoReadingsIsRefused(t *testing.T) {
 		"f.eml":       mailPart("text/plain; charset=iso-8859-1", utf8),
 		"f.mbox":      "From a\n" + mailPart("text/plain; charset=iso-8859-1", utf8),
 		"subject.eml": "Subject: =?iso-8859-1?q?Spa=DF=85?=\n\nx",
+		"polish.eml":  "Subject: =?windows-1250?q?Spa=DF=85?=\n\nx",
 	} {
 		other := encoded(t, "koi8-r", "<meta charset=koi8-r>Счёт")
 		archive := ZipOf(t, name, content, "other.html", other)

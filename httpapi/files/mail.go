@@ -17,6 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/emersion/go-message"
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/html"
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
@@ -199,15 +200,16 @@ func (in *input) message(raw []byte, labels textenc.Labels) record {
 	return rec
 }
 
-// decodeWord decodes an encoded word. A name in a multibyte encoding is too often valid UTF-8 by chance to be called
-// ambiguous, so only the label that programs write by default is doubted.
+// decodeWord decodes an encoded word as it declares, unless it may be ambiguous. A name in a multibyte encoding is too
+// often valid UTF-8 by chance to be doubted.
 func (m *mailReader) decodeWord(charset string, r io.Reader) (io.Reader, error) {
-	name, enc, _ := textenc.Lookup(charset)
-	if name != "" && name != "windows-1252" {
-		return enc.NewDecoder().Reader(r), nil
-	}
 	raw, err := io.ReadAll(r)
-	return strings.NewReader(m.decode(raw, charset)), err
+	name, enc, _ := textenc.Lookup(charset)
+	_, isSingleByte := enc.(*charmap.Charmap)
+	if name == "" || isSingleByte && utf8.Valid(raw) {
+		return strings.NewReader(m.decode(raw, charset)), err
+	}
+	return enc.NewDecoder().Reader(bytes.NewReader(raw)), err
 }
 
 // headerText returns a header in UTF-8. Headers can't declare their encoding, so it is that of the first part.
