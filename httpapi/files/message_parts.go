@@ -18,7 +18,8 @@ var (
 	// partNames are the members that have a message's further parts.
 	partNames = []string{"parts", "blocks", "attachments", "attachment", "embeds", "cards", "files"}
 	// partTextNames are the members of a part that have a text even if it is short, in the order of reading.
-	partTextNames = slices.Concat([]string{"pretext", "title", "subject"}, textNames, summaryNames, []string{"value"})
+	partTextNames = slices.Concat([]string{"pretext", "title", "subject"}, textNames, summaryNames,
+		[]string{"value", "fallback"})
 )
 
 // isMessage reports whether a record is a message, and not a chat or a user's data with documents inside.
@@ -26,9 +27,10 @@ func (rec *record) isMessage() bool {
 	f := rec.fields
 	hasSender := rec.speakerField == "role" || slices.Contains(senderNames, normalizeName(rec.speakerField))
 	hasEmptyText := f.find(bodyNames, func(v value) bool { return v.empty }) != ""
-	hasAuthorAndTime := rec.speakerField != "" && f.find(timeNames, func(value) bool { return true }) != ""
-	return hasSender || hasEmptyText || hasAuthorAndTime || f["type"].text == "message"
+	return hasSender || hasEmptyText || rec.speakerField != "" && f.hasTime() || f["type"].text == "message"
 }
+
+func (f fields) hasTime() bool { return f.find(timeNames, func(value) bool { return true }) != "" }
 
 // withTextOfParts gives a record without a text that of its parts, and returns it followed by the documents inside it,
 // such as replies. It returns nil, and changes nothing, if the record has no parts with a text.
@@ -38,8 +40,8 @@ func (in *input) withTextOfParts(rec, around record, depth int) []record {
 	switch {
 	case rec.isMessage():
 		names = slices.Concat(bodyNames, partNames)
-	case rec.id != "" && len(f.prose(sentenceWords)) == 0: // such as a ticket, whose "files" may be documents
-		names = []string{"attachments"}
+	case (rec.id != "" || f.hasTime()) && len(f.prose(sentenceWords)) == 0:
+		names = []string{"attachments"} // this may be a ticket, whose "files" may be documents
 	default:
 		return nil
 	}
@@ -135,9 +137,9 @@ func (in *input) textsOfPart(v value) (texts []string) {
 	slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(rank(a), rank(b)) })
 	for _, name := range names {
 		switch member := part[name]; {
+		case name == "fallback" && len(texts) > 0: // Slack's summary of the other members
 		case rank(name) < len(known) && member.json == nil && hasText(member):
 			texts = append(texts, part.formatted(member.text, in.Remarks))
-		case name == "fallback" && len(texts) > 0: // Slack's summary of the other members
 		default:
 			texts = append(texts, in.textsOfPart(member)...)
 		}

@@ -27,6 +27,8 @@ func TestAMessageWithItsTextInPartsIsOneDocument(t *testing.T) {
 		{"Slack's blocks", `[{"type":"message","blocks":[{"text":{"text":"x"}},{"text":{"text":"y"}}]}]`,
 			"f.json:1 x⏎⏎y"},
 		{"Slack's files", `[{"text":"","files":[{"id":"F1","title":"Plan"}]}]`, "f.json:1 Plan"},
+		{"only a time", `[{"ts":"1700000000.1","attachments":[{"id":1,"text":"x"}]}]`, "f.json:1 x"},
+		{"only a fallback", `[{"text":"","attachments":[{"id":1,"fallback":"Disk full"}]}]`, "f.json:1 Disk full"},
 		{"Discord", `[{"id":"m","content":"","embeds":[{"id":1,"description":"x"}]}]`, "m x"},
 		{"Gemini", `[{"role":"model","parts":[{"text":"x"},{"text":"y"}]}]`, "f.json:1 model: x⏎⏎y"},
 		{"Teams", `{"value":[{"id":"m","from":{"user":{"displayName":"Ana"}},"body":{"content":"x"},` +
