@@ -25,7 +25,7 @@ func TestMarkupIsConverted(t *testing.T) {
 		{"f.eml", mailPart("text/html", "<![CDATA[a > b]]>"), "a > b"},
 		{"f.html", boxes + `is<span class=t>legal</span><span class=t>1</span><span class=t>2</span>.`, "is legal 1 2."},
 		{"f.html", `<span style="display:inline-flex">legal</span>now`, "legal now"},
-		{"f.html", boxes + `<span class=t>H</span><span class=t>i</span>`, "Hi"},
+		{"f.html", boxes + `<span class=t>S</span><span class=t>M</span>`, "S M"},
 	} {
 		_, got, _ := strings.Cut(idsAndTexts(t, c.file, c.content, Options{}), " ")
 		if got != c.want {

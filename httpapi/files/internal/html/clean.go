@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"unicode"
 
 	"golang.org/x/net/html"
 
@@ -475,15 +474,9 @@ func isBox(e *styledElement) bool {
 	return strings.HasSuffix(container, "flex") || container == "grid"
 }
 
-// isInlineBox reports whether an element is a box within its line, as a tag or a badge is. A single letter isn't: pages
-// make a box of each letter of a word to animate it.
+// isInlineBox reports whether an element is a box within its line, as a tag or a badge is.
 func isInlineBox(node *html.Node, e *styledElement) bool {
-	if !strings.HasPrefix(e.style["display"], "inline-") && e.style["float"] != "left" || isDropCap(node, e) {
-		return false
-	}
-	text, _ := onlyText(node)
-	first := firstRune(text)
-	return text != string(first) || !unicode.IsLetter(first)
+	return (strings.HasPrefix(e.style["display"], "inline-") || e.style["float"] == "left") && !isDropCap(node, e)
 }
 
 // separate puts a space on each side of an element where another word may touch it.
