@@ -108,6 +108,24 @@ func TestPruneKeepsTheFilesOfBackupsThatAListingOmits(t *testing.T) {
 	}
 }
 
+func TestPruneKeepsTheFilesOfAShardThatAListingOmits(t *testing.T) {
+	for _, omitted := range []string{"d", "b"} {
+		c := simulate(t)
+		for _, shard := range c.shards {
+			if err := os.WriteFile(filepath.Join(c.empty, "a.sst"), []byte(shard.Name), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			c.backUp(shard)
+		}
+		c.pass(3 * maxBackup)
+		c.Store.bucket = &forgetful{bucket: c.bucket, prefix: manifestPrefix + omitted + "/", times: -1}
+		prune(t, c.Store, "d", Keep{Last: 1})
+		if left, err := c.bucket.list(t.Context(), dataPrefix); err != nil || len(left) != 2 {
+			t.Errorf("without the backups of %s, these files are left: %v, %v", omitted, left, err)
+		}
+	}
+}
+
 func TestARestoreFindsTheLogThatOneListingOmits(t *testing.T) {
 	s, _ := agedStore(t)
 	appendLog(t, s, 2, 5, s.now())

@@ -121,6 +121,11 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 	newest := map[string]time.Time{} // by cluster, of the other backups
 	needed := map[string]bool{}
 	sharded := false
+	lacksShard := false // whether one of own names a shard of which no backup is listed
+	listed := map[string]bool{}
+	for _, e := range entries {
+		listed[e.ClusterID] = true
+	}
 	for _, e := range entries {
 		if !e.pruned.IsZero() && now.Sub(e.pruned) > maxBackup+maxSkew {
 			// The mark goes last. Without it, the manifest would be a backup again.
@@ -145,6 +150,7 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 		if m.BelongsTo(cluster) {
 			own = append(own, e)
 			sharded = sharded || m.Shard != ""
+			lacksShard = lacksShard || slices.ContainsFunc(m.Shards, func(s Shard) bool { return !listed[s.Cluster] })
 		} else if e.Taken.After(newest[e.ClusterID]) {
 			newest[e.ClusterID] = e.Taken
 		}
@@ -171,9 +177,9 @@ func (s *Store) Prune(ctx context.Context, cluster string, keep Keep) (idle []st
 		}
 	}
 	slices.Sort(idle)
-	// A cluster that keeps backups has some. If none is listed, then others may be missing from the list too, for
-	// example because their folder isn't mounted.
-	if len(own) == 0 && !keep.None {
+	// A cluster that keeps backups has some of each shard. If none is listed, then the list may be incomplete, for
+	// example because a folder isn't mounted.
+	if (len(own) == 0 || lacksShard) && !keep.None {
 		return idle, s.pruneUploads(ctx, now)
 	}
 	return idle, errors.Join(s.pruneData(ctx, needed, now), s.pruneUploads(ctx, now))
