@@ -206,7 +206,8 @@ func TestANULRefusesOnlyWhatMayBeUTF16(t *testing.T) {
 	}
 	// The last is a Cyrillic word, in which only the line's end has a NUL.
 	for _, content := range []string{"a\x00\n\x00", "\x00a\x00\n", "\x14\x04\x30\x04\n\x00"} {
-		if _, err := textsOf("f.txt", content, Options{}); !errors.Is(err, ErrEncoding) {
+		_, err := textsOf("f.txt", content, Options{})
+		if !errors.Is(err, ErrEncoding) || !strings.Contains(err.Error(), "such as utf-16le") {
 			t.Errorf("%q: %v", content, err)
 		}
 	}

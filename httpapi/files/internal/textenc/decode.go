@@ -84,7 +84,8 @@ func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err 
 	// Two encodings can pass for UTF-8. ISO 2022 has this escape, and UTF-16 a NUL by the end of its first line.
 	valid, _, _ = bytes.Cut(valid, []byte("\x1b$"))
 	if at := bytes.IndexByte(valid, 0); at >= 0 && v.lines == 0 && !bytes.Contains(valid[:max(at-1, 0)], []byte("\n")) {
-		return 0, 0, fmt.Errorf("line 1 has a NUL character, as UTF-16 has; remove it, or %w", errUnnamed)
+		return 0, 0, fmt.Errorf("line 1 has a NUL character, as UTF-16 has; remove it, or %w, such as utf-16le",
+			ErrInvalid)
 	}
 	v.tail = append(v.tail[:copy(v.tail, v.tail[max(len(v.tail)-2, 0):])], valid...)
 	if bytes.IndexByte(v.tail, 0) >= 0 {
