@@ -52,7 +52,8 @@ var unclosedMatter = regexp.MustCompile(`\A(---[ \t]*\n[\w-]+:\s|\+\+\+[ \t]*\n[
 // takeMatter divides a Markdown text into the fields of its front matter and its body. unread has the entries that
 // can't be read, each at its line, so that they can stay in the text.
 func (in *input) takeMatter(text string) (f fields, unread, body string, err error) {
-	m := frontMatter(text)
+	start := strings.TrimLeft(text, " \t\n") // a stray empty line must not cost a note its owner
+	m := frontMatter(start)
 	if m == nil && unclosedMatter.MatchString(text) {
 		return nil, "", "", fmt.Errorf("the front matter doesn't end; add a line %s after its last entry", text[:3])
 	}
@@ -66,7 +67,7 @@ func (in *input) takeMatter(text string) (f fields, unread, body string, err err
 	if f["owner"].isFlawedOwner() {
 		err = errors.New("the owner in the front matter must have only a type and an id")
 	}
-	return f, unread, text[m.size:], err
+	return f, unread, start[m.size:], err
 }
 
 var errLargeMatter = errors.New("the front matter is too large or too deeply nested for metadata")

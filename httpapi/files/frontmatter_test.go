@@ -44,6 +44,18 @@ func TestAFlawInFrontMatterCostsOnlyItsEntry(t *testing.T) {
 	}
 }
 
+func TestEmptyLinesMayPrecedeFrontMatter(t *testing.T) {
+	for _, matter := range []string{
+		"---\nowner: {type: user, id: ana}\n---",
+		"+++\nowner = {type = 'user', id = 'ana'}\n+++",
+	} {
+		got, err := ReadFile("f.md", []byte("\r\n \n"+matter+"\nText"), Options{})
+		if err != nil || got.Documents[0].Owner == nil || !slices.Equal(got.Item(0).Lines, []int{6}) {
+			t.Errorf("%q: %+v, %v", matter, got, err)
+		}
+	}
+}
+
 func TestEntriesBesideAFlawKeepTheirMeaning(t *testing.T) {
 	const own = `"format":"markdown","path":"f.md"}`
 	for content, want := range map[string]string{
