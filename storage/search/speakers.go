@@ -103,7 +103,7 @@ func (r ranked) Kind(hit rank.Scored) (rank.Kind, error) {
 	if err != nil {
 		return 0, err
 	}
-	isTurn, err := x.labels.IsTurn(content, x.unfilteredDocFreq)
+	isTurn, err := x.labels.IsTurn(content, x.counts.Snippets, x.unfilteredDocFreq)
 	if err != nil || isTurn {
 		return rank.Memory, err
 	}

@@ -51,10 +51,10 @@
 // hour. If the query then has at most one content word besides speakers and dates, 0.5 is added in place of 0.02.
 // The same holds for a query with a date whose hits outside the period are all weak.
 //
-// If the date comes from a query that has a topic and names no speaker, the hits that are neither turns nor remembered
+// If the query's date may be an aside (Understanding.SparesOrdinary), the hits that are neither turns nor remembered
 // facts are ordered among themselves with 0.02, and with 0.5 in place of 9 unless they have every word of the topic.
-// Their scores are then scaled so that the best of them has its full boost. A hybrid search skips this if all hits outside
-// the period are unrelated.
+// Their scores are then scaled so that the best of them has its full boost. A hybrid search skips this if all hits
+// outside the period are unrelated.
 //
 // Speaker (speakers.go), if the query names exactly one speaker:
 //

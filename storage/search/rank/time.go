@@ -21,8 +21,8 @@ const (
 	// asideBoost replaces aroundBoost for an Ordinary hit if the period comes from the query's text. When a page of a
 	// handbook was imported says little about its subject, so the date only decides between about equal matches.
 	asideBoost = 1.5
-	// unrelatedRelevance is just above the relevance of unrelated texts, whose cosine is up to about 0.3.
-	unrelatedRelevance = 1.0 / 3
+	// unrelatedRelevance lies between the relevance of unrelated texts, which is up to about 0.3, and weakRelevance.
+	unrelatedRelevance = 0.4
 	// dateFloor is added to the scores that a date of the query boosts. What answers "What did Ana do on 8 May?" may
 	// have nothing but its time in common with the question.
 	dateFloor = 0.02

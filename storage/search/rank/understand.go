@@ -178,13 +178,13 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u.Around = period
 	u.hasDates = true
 	u.DateWords = u.question.UseDates(list)
-	u.sparesOrdinary = len(u.Speakers) == 0 && !u.lacksTopic(q)
+	u.sparesOrdinary = len(u.Speakers) == 0 && !u.lacksTopic(q) && !u.question.AsksWhatHappened()
 	return u, &around
 }
 
 // SparesOrdinary reports whether the query's date may be a mere aside, as in "I joined last week. How do I get a
 // laptop?", so that ordinary documents get only a small boost by it. A date is no aside if the query says little else,
-// or if it asks about a speaker of the searched conversations.
+// asks only what happened, or asks about a speaker of the searched conversations.
 func (u *Understanding) SparesOrdinary() bool { return u.sparesOrdinary }
 
 // Kind says how much a date in the query says about a hit. Shards exchange these values.

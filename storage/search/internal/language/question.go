@@ -1,6 +1,7 @@
 package language
 
 import (
+	"regexp"
 	"strings"
 	"time"
 
@@ -58,6 +59,16 @@ func asksAboutEvent(question string) bool {
 		}
 	}
 	return false
+}
+
+// pastQuestion matches a single English clause that asks what happened. A comma may only stand before a year. "Why" and
+// "how" are left out, because documents of any age answer "Why did the build fail yesterday?"
+var pastQuestion = regexp.MustCompile(`(?i)^\s*(what|who|where|which \w+) (did|was|were) ([^,;.?!\n]|, \d)*[.?!\s]*$`)
+
+// AsksWhatHappened reports whether the query asks about the past and nothing else, as "What was discussed in the
+// meeting yesterday?" does. It is false for a query with "I" or "my", whose date may only tell the asker's situation.
+func (q *Question) AsksWhatHappened() bool {
+	return pastQuestion.MatchString(q.query) && !speaker.IsAboutAsker(q.query)
 }
 
 // Dates are the days, months or years of a query.

@@ -70,11 +70,11 @@ func (q *Question) StatementOf(content string) Traits {
 }
 
 // Labels caches, for one search, which labels are speakers. The zero value is ready to use.
-type Labels struct{ speaks, recurs map[string]bool }
+type Labels struct{ speaks, maySpeak map[string]bool }
 
-// IsTurn reports whether a snippet is part of a conversation. A role as its label proves that. Any other label must
-// begin further snippets too, which a speaker's name does, and the heading in "Badges: you keep yours" doesn't.
-func (l *Labels) IsTurn(content string, docFreq DocFreq) (bool, error) {
+// IsTurn reports whether a snippet is part of a conversation. A role as its label proves that. Any other label is
+// judged by the other snippets that it begins. snippets is the total number of snippets that docFreq covers.
+func (l *Labels) IsTurn(content string, snippets int64, docFreq DocFreq) (bool, error) {
 	turn, hasLabel := speaker.Cut(content)
 	if !hasLabel || turn.IsQA() {
 		return false, nil
@@ -82,18 +82,18 @@ func (l *Labels) IsTurn(content string, docFreq DocFreq) (bool, error) {
 	if turn.HasRole() {
 		return true, nil
 	}
-	if recurs, known := l.recurs[turn.Label]; known {
-		return recurs, nil
+	if maySpeak, known := l.maySpeak[turn.Label]; known {
+		return maySpeak, nil
 	}
-	recurs, err := speaker.Recurs(turn.Label, docFreq)
+	maySpeak, err := speaker.MaySpeak(turn.Label, snippets, docFreq)
 	if err != nil {
 		return false, err
 	}
-	if l.recurs == nil {
-		l.recurs = map[string]bool{}
+	if l.maySpeak == nil {
+		l.maySpeak = map[string]bool{}
 	}
-	l.recurs[turn.Label] = recurs
-	return recurs, nil
+	l.maySpeak[turn.Label] = maySpeak
+	return maySpeak, nil
 }
 
 // IsSpeaker reports whether the label of a snippet with the trait Labelled names a speaker, judging by the other

@@ -107,28 +107,33 @@ func (c candidate) isAmongTalkers(counts map[string]int) bool {
 // Speaks reports whether a label names a speaker. It judges only by document frequencies, and reads no snippets.
 // snippets is the total number of snippets that docFreq covers.
 func Speaks(label string, snippets int64, docFreq func(term string) (int, error)) (bool, error) {
-	for _, word := range Words(label) { // only the label's first word is checked
+	c, counts, err := countLabel(label, docFreq)
+	// Be stricter than Named, because here no query has used the label as a name. A heading must not pass just by
+	// being frequent.
+	talks := counts[turnsTerm(c.word)] >= 3 && counts[spokenTerm(c.word)] > 0
+	return talks && c.speaks(counts, snippets), err
+}
+
+// MaySpeak is a lenient Speaks. The label must begin several snippets. Unless most snippets have labels, as in a chat,
+// it needs a further sign of a speaker too, because pages that follow a template repeat their headings.
+func MaySpeak(label string, snippets int64, docFreq func(term string) (int, error)) (bool, error) {
+	c, counts, err := countLabel(label, docFreq)
+	inChat := 2*int64(counts[AnyTurn]) >= snippets
+	return counts[turnsTerm(c.word)] > 1 && (inChat || c.speaks(counts, snippets)), err
+}
+
+// countLabel returns the first word of a label as a candidate, and its document frequencies.
+func countLabel(label string, docFreq func(term string) (int, error)) (candidate, map[string]int, error) {
+	for _, word := range Words(label) {
 		c := candidate{word: word, capitalized: word != strings.ToLower(word)}
 		turns, err := docFreq(AnyTurn)
 		if err != nil {
-			return false, err
+			return c, nil, err
 		}
 		counts, err := count([]candidate{c}, turns, docFreq)
-		// Be stricter than Named, because here no query has used the label as a name. A heading must not pass just by
-		// being frequent.
-		talks := counts[turnsTerm(word)] >= 3 && counts[spokenTerm(word)] > 0
-		return talks && c.speaks(counts, snippets), err
+		return c, counts, err
 	}
-	return false, nil
-}
-
-// Recurs reports whether the first word of a label is in the labels of several snippets.
-func Recurs(label string, docFreq func(term string) (int, error)) (bool, error) {
-	for _, word := range Words(label) {
-		snippets, err := docFreq(turnsTerm(word))
-		return snippets > 1, err
-	}
-	return false, nil
+	return candidate{}, nil, nil
 }
 
 // Named returns the speakers that a query names, spelled as in the query but without case endings. rest is the query
