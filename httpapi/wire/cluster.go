@@ -96,6 +96,8 @@ type BackupTask struct {
 	// Warnings lists problems that didn't fail the task. A verification reports repaired gaps in the log, and backups
 	// that have failed. A new backup reports that there was no leader, or that another node has made the backup.
 	Warnings []string `json:"warnings,omitempty"`
+	// WarningCodes has the stable code of each of the warnings, in their order.
+	WarningCodes []string `json:"warning_codes,omitempty"`
 }
 
 // The values of BackupTask.Status.

@@ -23,7 +23,9 @@ type Purge struct {
 	// Warnings is set if all nodes were purged, and the status is failed only because the stores of scheduled backups
 	// couldn't be listed. It names those stores, which may still have the deleted data.
 	Warnings []string `json:"warnings,omitempty"`
-	Error    string   `json:"error,omitempty"`
+	// WarningCodes has the stable code of each of the warnings, in their order.
+	WarningCodes []string `json:"warning_codes,omitempty"`
+	Error        string   `json:"error,omitempty"`
 }
 
 // The values of Purge.Status and PurgeNode.Status.

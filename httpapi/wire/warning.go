@@ -25,6 +25,16 @@ const (
 	WarningEmbedderFailed = "embedder_failed"
 	// WarningRevocationUnconfirmed means that a revoked token may still work in some shards.
 	WarningRevocationUnconfirmed = "revocation_unconfirmed"
+	// WarningNoLeader means that a backup was made without a leader, so it may lack the latest writes.
+	WarningNoLeader = "no_leader"
+	// WarningNodeBehind means that another node has made a backup, because the node that was asked is behind.
+	WarningNodeBehind = "node_behind"
+	// WarningLogGap means that the archived log has a gap, which a later backup has repaired.
+	WarningLogGap = "log_gap"
+	// WarningBackupIncomplete means that a store has the remains of a failed backup.
+	WarningBackupIncomplete = "backup_incomplete"
+	// WarningStoreUnreachable means that a purge couldn't list the backups in a store.
+	WarningStoreUnreachable = "store_unreachable"
 )
 
 // NoEmbedderWarning says that a collection's texts get no vectors, and what to do. defaultEmbedder is the one that new

@@ -43,11 +43,11 @@ func (b *Runner) createAll(
 	ctx context.Context, store *backup.Store, in wire.BackupInput, scheduled bool, progress progressFunc,
 ) ([]wire.Backup, error) {
 	if !b.shards.Several() {
-		made, warning, err := b.createUnsharded(ctx, store, in, progress)
-		if warning != "" {
-			b.log.Warn("a backup was made with a warning", "warning", warning)
+		made, w, err := b.createUnsharded(ctx, store, in, progress)
+		if w.text != "" {
+			b.log.Warn("a backup was made with a warning", "warning", w.text)
 			if !scheduled {
-				b.warn(warning)
+				b.warn(w)
 			}
 		}
 		return made, err

@@ -348,11 +348,15 @@ func (b *Runner) progress(done, copied int64) {
 	b.working.CopiedBytes = copied
 }
 
+// warning is a problem that doesn't fail a task. Its code is one of package wire's. The zero warning is none.
+type warning struct{ code, text string }
+
 // warn adds a warning to the task that a client waits for.
-func (b *Runner) warn(warning string) {
+func (b *Runner) warn(w warning) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.working.Warnings = append(b.working.Warnings, warning)
+	b.working.Warnings = append(b.working.Warnings, w.text)
+	b.working.WarningCodes = append(b.working.WarningCodes, w.code)
 }
 
 // now returns the time by the cluster's clock. The timestamps in a store decide what is pruned and what is restored, so

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
 // partsApart is the largest difference in time at which the backups of two shards still count as parts of the same
@@ -25,14 +26,15 @@ func (b *Runner) verifyCoverage(ctx context.Context, store *backup.Store) error 
 	if own := b.ofThisCluster(all); len(own) > 0 {
 		all = own
 	}
-	warnings, err := store.CheckGaps(ctx, all)
+	repaired, err := store.CheckGaps(ctx, all)
+	for _, gap := range repaired {
+		b.warn(warning{wire.WarningLogGap, gap})
+	}
 	others, failed := splitFailed(all)
 	for _, one := range b.incomplete(failed) {
-		warnings = append(warnings, fmt.Sprintf("%v. A restore uses the last complete backup", one.IncompleteError()))
+		text := fmt.Sprintf("%v. A restore uses the last complete backup", one.IncompleteError())
+		b.warn(warning{wire.WarningBackupIncomplete, text})
 	}
-	b.mu.Lock()
-	b.working.Warnings = warnings
-	b.mu.Unlock()
 	return errors.Join(err, b.verifyRestorePoints(others))
 }
 

@@ -197,7 +197,10 @@ func (c *coordinator) listBackups(ctx context.Context, erased []result) error {
 	// Even if all errors are only warnings, the purge's status is "failed". A client that doesn't read warnings would
 	// take "ok" to mean that the list of remaining backups is complete.
 	if len(warnings) == len(errs) {
-		c.update(func(p *wire.Purge) { p.Warnings = warnings })
+		c.update(func(p *wire.Purge) {
+			p.Warnings = warnings
+			p.WarningCodes = slices.Repeat([]string{wire.WarningStoreUnreachable}, len(warnings))
+		})
 	}
 	return errors.Join(errs...)
 }

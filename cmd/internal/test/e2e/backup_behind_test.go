@@ -43,6 +43,7 @@ func TestBackupsLeaveANodeThatIsOutOfSpace(t *testing.T) {
 		}
 	}
 	wantText(t, strings.Join(byRequest.Warnings, "\n"), full.ID+" is behind")
+	wantText(t, strings.Join(byRequest.WarningCodes, ","), "node_behind")
 }
 
 //test:shards
@@ -89,6 +90,7 @@ func TestABackupWithoutALeaderWarnsAndHasTheTimeOfItsState(t *testing.T) {
 	after := time.Now()
 	task := backupTask(t, []*proctest.Node{survivor}, t.TempDir(), "create")
 	wantText(t, strings.Join(task.Warnings, "\n"), "no leader")
+	wantText(t, strings.Join(task.WarningCodes, ","), "no_leader")
 	if b := task.Backups[0]; b.Index < last.index || b.Taken.Before(before) || b.Until.After(after) {
 		t.Errorf("the state has entry %d, and is from between %v and %v: %+v", last.index, before, after, b)
 	}

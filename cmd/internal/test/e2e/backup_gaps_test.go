@@ -101,6 +101,7 @@ func TestRestoreAndVerifyPassOverAFailedBackup(t *testing.T) {
 		t.Errorf("verified %+v", task.Backups)
 	}
 	wantText(t, strings.Join(task.Warnings, "\n"), failed[0].ID, failed[1].ID)
+	wantText(t, strings.Join(task.WarningCodes, ","), "backup_incomplete")
 	out, err := runSnipdb(t, "restore", "--from", "file://"+store, "--node-id", "r1", "--data-dir", t.TempDir())
 	if err != nil {
 		t.Error(err)

@@ -120,7 +120,7 @@ func TestAPurgeLeavesAGapThatIsNamedAndRepaired(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("purge exits with %d: %s", code, out)
 	}
-	wantText(t, out, "warning: the backups were not checked", "can't be listed")
+	wantText(t, out, "warning: the backups were not checked", "can't be listed", "store_unreachable")
 	var purge wire.Purge
 	c.Nodes[0].Must(http.StatusOK, http.MethodGet, "/v1/cluster/purge", nil, &purge)
 	if purge.Status != wire.PurgeFailed {
