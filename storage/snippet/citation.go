@@ -75,8 +75,10 @@ func CitationOf(d *Document) Citation {
 			c.File = ""
 		}
 	}
-	// A text that came in an archive or an export is named after its own file.
-	if path := textMember(d.Metadata, `"path"`); path != "" && strings.Contains(d.Key().ID(), path) {
+	// A text that came in an archive or an export is named after its own file. A table's row has no format, and its
+	// path is only a column.
+	path := textMember(d.Metadata, `"path"`)
+	if path != "" && strings.Contains(d.Key().ID(), path) && member(d.Metadata, []byte(`"format"`)) != nil {
 		c.File = path
 	}
 	// Earlier releases stored no checks. Their lines count until the document shows signs of an edit.

@@ -63,7 +63,11 @@ func TestLinesWithoutChecks(t *testing.T) {
 func TestTheFileAndTheMetadataOfAHit(t *testing.T) {
 	for _, c := range []struct{ id, metadata, file, shown string }{
 		{"7", `{"_import":{"file":"\"a\".csv"},"path":"/x"}`, `"a".csv`, `{"path":"/x"}`},
-		{"v1/a.md", `{"A":1,"_import":{"file":"all.zip"},"path":"a.md"}`, "a.md", `{"A":1,"path":"a.md"}`},
+		{"/x", `{"_import":{"file":"pages.csv"},"path":"/x"}`, "pages.csv", `{"path":"/x"}`},
+		{
+			"v1/a.md", `{"A":1,"_import":{"file":"all.zip"},"format":"text","path":"a.md"}`,
+			"a.md", `{"A":1,"format":"text","path":"a.md"}`,
+		},
 		{"a.md", `{"path":"a.md"}`, "", `{"path":"a.md"}`},
 		{"7", `{"_upload":"a.csv","_upload_by":"user/ana"}`, "", `{}`},
 		{"7", `{"_uploads":1,"a":{"_import":{"file":"a"}}}`, "", `{"_uploads":1,"a":{"_import":{"file":"a"}}}`},
