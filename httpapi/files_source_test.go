@@ -245,6 +245,28 @@ func TestADryRunNamesWhatItWouldChange(t *testing.T) {
 	}
 }
 
+func TestATextOfAnotherEncodingNamesThatParameter(t *testing.T) {
+	const target = "/v1/collections/c/files?name="
+	const good, bad = "From a@b.c Mon Jan  1 00:00:00 2024\nSubject: Hi\n\nTea\n\n",
+		"From a@b.c Tue Jan  2 00:00:00 2024\nSubject: Ho\n\nCaf\xe9 au lait\n\n"
+	n := startNode(t, nil)
+	for name, content := range map[string]string{
+		"a.txt": "Caf\xe9", "a.md": "Caf\xe9", "a.html": "<p>Caf\xe9", "a.csv": "text\nCaf\xe9\n",
+		"a.jsonl": "{\"text\":\"Caf\xe9\"}", "a.json": "[{\"text\":\"Caf\xe9\"}]", "a.mbox": bad,
+	} {
+		var problem wire.Problem
+		n.want(t, 422, &problem, "POST", target+name, content)
+		if problem.Code != wire.CodeInvalidFile || problem.Field != wire.ParamEncoding {
+			t.Errorf("%s is refused with %+v", name, problem)
+		}
+	}
+	var result wire.FileResult
+	n.want(t, 200, &result, "POST", target+"b.mbox", good+bad)
+	if len(result.Failures) != 1 || result.Failures[0].Field != wire.ParamEncoding {
+		t.Errorf("the failures are %+v", result.Failures)
+	}
+}
+
 func TestTheCallersMetadataDatesAFile(t *testing.T) {
 	const target, page = "/v1/collections/c/files?name=a.md&metadata=", "---\ndate: 2019-01-01\n---\nText"
 	n := startNode(t, nil)

@@ -43,8 +43,9 @@ type Failure struct {
 	Number int    `json:"number"`
 	ID     string `json:"id,omitempty"`
 	Detail string `json:"detail"`
-	// HasNoText is set for ErrNoText.
-	HasNoText bool `json:"-"`
+	// HasNoText is set for ErrNoText, and NeedsEncoding for ErrEncoding.
+	HasNoText     bool `json:"-"`
+	NeedsEncoding bool `json:"-"`
 }
 
 // Omission counts the parts of one kind that were left out: 3 "pictures".
@@ -94,8 +95,10 @@ func ReadFileWithin(name string, data []byte, o Options, maxBytes int) (*Result,
 		case item.Err != nil && len(result.Failures) == maxFailures:
 			f.remarks.LeaveOut("further records that can't be read", 1)
 		case item.Err != nil:
-			failure := Failure{item.Number, item.Doc.ID, item.Err.Error(), errors.Is(item.Err, ErrNoText)}
-			result.Failures = append(result.Failures, failure)
+			result.Failures = append(result.Failures, Failure{
+				Number: item.Number, ID: item.Doc.ID, Detail: item.Err.Error(),
+				HasNoText: errors.Is(item.Err, ErrNoText), NeedsEncoding: errors.Is(item.Err, ErrEncoding),
+			})
 		default:
 			held += item.Size()
 			if held > maxBytes {

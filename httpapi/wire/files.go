@@ -50,6 +50,8 @@ type FileFailure struct {
 	ID     string `json:"id,omitempty"`
 	Code   Code   `json:"code"`
 	Detail string `json:"detail"`
+	// Field is as in a problem. It is "encoding" for a text that needs that parameter.
+	Field string `json:"field,omitempty"`
 }
 
 // SyncInput is the body of POST …/sync: a folder as it is now. All paths are below the folder, with slashes.

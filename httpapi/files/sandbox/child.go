@@ -47,6 +47,8 @@ type message struct {
 	Shortage syscall.Errno
 	// Limit is set if the problem is that the documents exceed MaxResult.
 	Limit bool
+	// Field is as in InputError.
+	Field string
 }
 
 const (
@@ -112,7 +114,11 @@ func failure(err error) message {
 	if errno, ok := errors.AsType[syscall.Errno](err); ok && slices.Contains(shortages, errno) {
 		return message{Shortage: errno}
 	}
-	return message{Problem: forAPI.Replace(err.Error()), Limit: errors.Is(err, files.ErrResultTooLarge)}
+	last := message{Problem: forAPI.Replace(err.Error()), Limit: errors.Is(err, files.ErrResultTooLarge)}
+	if errors.Is(err, files.ErrEncoding) {
+		last.Field = wire.ParamEncoding
+	}
+	return last
 }
 
 func parse(j job, data []byte, send func(Item) error) (message, error) {
@@ -125,7 +131,11 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	}
 	for _, f := range file.Failures {
 		failed := files.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}, HasNoText: f.HasNoText}
-		if err := send(Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder)}); err != nil {
+		item := Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder)}
+		if f.NeedsEncoding {
+			item.Field = wire.ParamEncoding
+		}
+		if err := send(item); err != nil {
 			return message{}, err
 		}
 	}

@@ -109,6 +109,8 @@ var ErrNoMemory = errors.New("parser: the node has too little free memory")
 type InputError struct {
 	// Reason is for the client.
 	Reason string
+	// Field is the parameter of an upload that may mend it, or "".
+	Field string
 	// Limit is set if the input exceeds a limit on memory or time.
 	Limit bool
 	// Crash has the beginning of the standard error of a child that crashed, for the log.
@@ -122,6 +124,8 @@ type Item struct {
 	// Document has at most its number and id if Problem is set.
 	Document files.Document
 	Problem  string
+	// Field is as in InputError.
+	Field string
 }
 
 // File parses a file and calls each with its items. An error of each ends the job and is returned. Other errors are
@@ -236,7 +240,7 @@ func (p *Pool) runChild(
 	case err == nil && last.Shortage != 0:
 		return message{}, fmt.Errorf("%w: %w", ErrInterrupted, last.Shortage)
 	case err == nil && last.Problem != "":
-		return message{}, &InputError{Reason: last.Problem, Limit: last.Limit}
+		return message{}, &InputError{Reason: last.Problem, Field: last.Field, Limit: last.Limit}
 	case !errors.Is(err, errChildLost):
 		return last, err
 	// The child has ended early. The pool has killed it for one of three reasons, or else it has died by itself.

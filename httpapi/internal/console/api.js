@@ -70,8 +70,8 @@
  */
 /**
  * @typedef {{
- *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string }[], notes?: string[],
- *   stale?: number, deleted?: number, would_replace?: string[], would_delete?: string[],
+ *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string, field?: string }[],
+ *   notes?: string[], stale?: number, deleted?: number, would_replace?: string[], would_delete?: string[],
  * }} FileResult
  */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */
@@ -81,12 +81,13 @@ export class Failure extends Error {
   /**
    * @param {string} code one of the API's, or "unreachable"
    * @param {string} detail what is wrong and what to do
-   * @param {{ status?: number, outcome?: string, current_revision?: number, title?: string }} [problem]
+   * @param {{ status?: number, outcome?: string, current_revision?: number, title?: string, field?: string }} [problem]
    */
   constructor(code, detail, problem = {}) {
     super(detail);
     this.code = code;
     this.status = problem.status ?? 0;
+    this.field = problem.field;
     /** For a write: whether it may have been applied. */
     this.maybe = problem.outcome === "unknown";
     this.revision = problem.current_revision;

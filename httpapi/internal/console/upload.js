@@ -32,8 +32,6 @@ const maxFileBytes = 64 << 20;
 const seconds = 90;
 /** Longer lists of ids are folded, because a browser is slow to lay them out. */
 const unfoldedIDs = 20;
-/** The node's error about a text that isn't UTF-8 has these words. */
-const encodingError = "name its encoding";
 /** The end of a node's message, from the clause that names an option of the API. */
 const adviceOfOption = /[;.] (?:(?![;.] ).)*(?:=true|put_file|id_prefix|_fields?\b|dates=|decimals=|the parameter ).*/s;
 
@@ -233,10 +231,10 @@ export class Upload {
   /** @param {string} path @param {FileResult | Failure} result */
   #record(path, result) {
     if (result instanceof Failure) {
-      const { code, message } = result;
+      const { code, field, message } = result;
       this.#failed.add(path);
       if (code === "source_conflict") this.conflicts.push({ path, text: message.replace(adviceOfOption, ".") });
-      else if (message.includes(encodingError)) this.undecoded.push({ path, text: "It is not valid text." });
+      else if (field === "encoding") this.undecoded.push({ path, text: "It is not valid text." });
       else this.leftOut.push({ path, text: forUser(message) });
       return;
     }
@@ -250,7 +248,7 @@ export class Upload {
       return;
     }
     if (failed > 0) this.#failed.add(path);
-    if (failures.some(({ detail }) => detail.includes(encodingError)))
+    if (failures.some(({ field }) => field === "encoding"))
       this.undecoded.push({ path, text: "Some of it is not valid text." });
     for (const { id, number, detail } of failures)
       this.refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: forUser(detail) });
