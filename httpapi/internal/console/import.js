@@ -15,6 +15,7 @@ import { folderOf, Upload } from "./upload.js";
 /** How many files of a list are shown. */
 const shown = 20;
 const sameNameAdvice = "To keep different files with one name, drop their folders, or rename them.";
+const takenOff = "You took it off the list.";
 
 /**
  * @param {string} collection
@@ -131,8 +132,9 @@ export function importing(collection, files, tools) {
     busy = false;
     tools.redraw();
     if (!suitable || isClosed) return;
-    const choice = { collection, files: found, skipped: [...skipped.keys()], sources, sync, isNew: isNew(), perOwner };
-    upload = new Upload(choice, tools.redraw);
+    const removed = [...skipped.values()].filter((each) => each.skipped === takenOff).map(({ path }) => path);
+    const paths = { files: found, skipped: [...skipped.keys()], removed };
+    upload = new Upload({ collection, ...paths, sources, sync, isNew: isNew(), perOwner }, tools.redraw);
     upload.leftOut = whySkipped();
     await run([...found.keys()], () => ({}));
   }
@@ -171,10 +173,10 @@ export function importing(collection, files, tools) {
     void run(paths, () => ({ replace: "true" }));
   }
 
-  /** Takes a file off the list. Like an ignored one, it doesn't count as missing. @param {string} path */
+  /** Takes a file off the list. It doesn't count as missing. @param {string} path */
   function remove(path) {
     found.delete(path);
-    skipped.set(path, { path, skipped: "You took it off the list." });
+    skipped.set(path, { path, skipped: takenOff });
     document.getElementById("into")?.focus(); // the button that had the focus goes away
     tools.redraw();
   }

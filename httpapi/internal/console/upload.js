@@ -15,8 +15,8 @@ import { bytes, count, counted } from "./format.js";
 /**
  * What the user has chosen. `sources` has the source's name for each folder, and under "" for single files.
  * @typedef {{
- *   collection: string, files: Map<string, File>, skipped: string[], sources: Map<string, string>, sync: boolean,
- *   isNew: boolean, perOwner: boolean,
+ *   collection: string, files: Map<string, File>, skipped: string[], removed: string[], sources: Map<string, string>,
+ *   sync: boolean, isNew: boolean, perOwner: boolean,
  * }} Choice
  */
 
@@ -109,12 +109,12 @@ export class Upload {
       ...files.get(path),
       takes_over: sync ? takes_over : undefined,
     });
+    /** @param {Send} send */
+    const dryRun = (send) => this.#upload(send.path, { ...parametersOf(send), dry_run: "true" });
 
     /** @type {Map<string, FileResult | Failure>} */
     const trials = new Map();
-    await this.#each("Checking", isNew ? [] : sends, async (send) => {
-      trials.set(send.path, await this.#upload(send.path, { ...parametersOf(send), dry_run: "true" }));
-    });
+    await this.#each("Checking", isNew ? [] : sends, async (send) => void trials.set(send.path, await dryRun(send)));
     const missing = plans.flatMap((plan) => plan.missing);
     const doomed = sync ? missing.filter((path) => !this.#agreed.has(path)) : [];
     const isDoubtful = plans.some((plan) => plan.force);
@@ -126,8 +126,13 @@ export class Upload {
     for (const path of missing) this.missing.add(path);
     this.#recordUnsent(files, sends, new Set(plans.flatMap(({ unknown }) => unknown)));
     await this.#each("Importing", sends, async (send) => {
+      let trial = trials.get(send.path);
+      // An earlier file may have moved what was in the way, as when this one's former text has got a new name.
+      if (trial instanceof Failure && trial.code === "source_conflict") {
+        const again = await dryRun(send);
+        if (await agreesTo(new Map([[send.path, again]]), [], false)) trial = again;
+      }
       // What a refused file would replace is unknown, so it isn't sent.
-      const trial = trials.get(send.path);
       this.#record(send.path, trial instanceof Failure ? trial : await this.#upload(send.path, parametersOf(send)));
     });
     for (const plan of plans) if (sync && plan.missing.length > 0) await this.#deleteMissing(plan);
@@ -160,19 +165,21 @@ export class Upload {
     return plans;
   }
 
-  /** @param {string} folder @param {object} options */
-  #compare(folder, options) {
-    const { collection, files, skipped, sources } = this.#choice;
+  /** @param {string} folder @param {object} options @param {string[]} [refused] */
+  #compare(folder, options, refused = []) {
+    const { collection, files, skipped, removed, sources } = this.#choice;
     const listed = [...files].filter(([path, file]) => folderOf(path) === folder && file.size > 0);
-    const json = { files: listed.map(([path]) => ({ path, sha256: this.#hashes.get(path) })), skipped, ...options };
+    const hashed = listed.map(([path]) => ({ path, sha256: this.#hashes.get(path) }));
+    // A file that the user has taken off the list counts as failed, because `force` deletes a skipped one's documents.
+    const failed = [...refused, ...removed].filter((path) => folderOf(path) === folder);
+    const json = { files: hashed, skipped, failed, ...options };
     this.#stop.signal.throwIfAborted();
     return ask(at(collection, "sync") + query({ source: sources.get(folder) }), { method: "POST", json, seconds });
   }
 
   /** @param {Plan & { folder: string, force: boolean }} plan */
   async #deleteMissing({ folder, force, missing_revisions }) {
-    const failed = [...this.#failed].filter((path) => folderOf(path) === folder);
-    const outcome = await this.#compare(folder, { force, failed, missing_revisions, delete: true });
+    const outcome = await this.#compare(folder, { force, missing_revisions, delete: true }, [...this.#failed]);
     this.deleted += outcome.deleted;
     // A renamed file has gone with its successor's upload, so only what is held back is still there.
     const gone = outcome.held_back > 0 ? outcome.missing : [...this.missing].filter((path) => folderOf(path) === folder);

@@ -100,6 +100,30 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
 }
 
 {
+  // A file takes the name that an earlier file of the same import gives up.
+  collection = "renamed";
+  await store("docs", { "plan.md": "The old plan.", "x.md": "Ex.", "y.md": "Why." });
+  const renamed = { "old.md": "The old plan.", "plan.md": "The new plan.", "x.md": "Why.", "y.md": "Ex." };
+  await choose("docs", renamed, { sync: true });
+  await start();
+  await agree("docs/plan.md");
+  assert.doesNotMatch(await finish(), /would replace/);
+  const texts = await Promise.all(["old", "plan", "x", "y"].map((name) => textOf(`docs/${name}.md`)));
+  assert.deepEqual(texts, ["The old plan.", "The new plan.", "Why.", "Ex."]);
+}
+
+{
+  // A stored file that is taken off the list isn't missing.
+  collection = "unlisted";
+  await store("docs", { "a.md": "One.", "b.md": "Two." });
+  await choose("docs", { "a.md": "One.", "b.md": "Two.", "c.md": "Three." }, { sync: true });
+  await button("Remove docs/a.md").click();
+  await start();
+  assert.doesNotMatch(await finish(), /missing/);
+  assert.deepEqual(await ids(), ["docs/a.md", "docs/b.md", "docs/c.md"]);
+}
+
+{
   // Another folder of the same name needs a question, or else a source of its own.
   collection = "namesakes";
   await store("a/docs", { "plan.md": "Plan A.", "a.md": "Only A." });
