@@ -70,6 +70,8 @@ type entry struct {
 
 	// changes store the document. The last one is about the document itself.
 	changes []Change
+	// canWait is set if they only bring the origin up to date, so that the document is stored even if they are refused.
+	canWait bool
 	// isReplacing is set if they replace another text.
 	isReplacing bool
 	// isRefused is set once the entry is taken out of its piece. refusal says why, while it waits for swap.

@@ -56,7 +56,7 @@ func (a *attempt) writeLong(ctx context.Context, p piece) error {
 		var outcome Outcome
 		outcome, err = a.step(ctx, names[e], []*entry{e}, nil)
 		switch {
-		case outcome.Refusal != nil && !e.isCurrent:
+		case outcome.Refusal != nil && !e.canWait:
 			failure = outcome.Refusal.Err
 		case err == nil && e.former == nil:
 			created = append(created, e.key)
@@ -80,7 +80,7 @@ func (a *attempt) writeLong(ctx context.Context, p piece) error {
 		return err
 	}
 	for _, e := range parts {
-		if isStored[e] || e.isCurrent {
+		if isStored[e] || e.canWait || len(e.changes) == 0 {
 			a.report(e, nil)
 		} else {
 			a.report(e, failure)

@@ -164,6 +164,8 @@ func (a *attempt) planChanges(e *entry) {
 		origin.Sum = a.sum
 	}
 	if e.isCurrent {
+		// A document that stays with another file would be deleted with that file.
+		e.canWait = a.has(e.former) && e.former.File == a.file.Name && twin == nil
 		e.changes = append(e.changes, a.patchOrigin(e.former, origin, twin))
 		return
 	}
@@ -323,7 +325,7 @@ func (a *attempt) bisect(ctx context.Context, name string, entries []*entry, ref
 func (a *attempt) refuse(e *entry, refusal *Refusal) {
 	switch {
 	case e.isRefused:
-	case e.isCurrent || len(e.changes) == 0: // the document is stored, and its origin can wait
+	case e.canWait || len(e.changes) == 0:
 		a.report(e, nil)
 	case refusal.isOverQuota() && !a.hasFailures && len(a.overQuota) < maxDeletions:
 		waiting := *e

@@ -22,14 +22,16 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			runWithSnipctl := startFolderTests(t)
-			syncScenarios(isUpload, func(name string, test func(f *foldertest.Folder)) {
+			run := func(name string, test func(f *foldertest.Folder)) {
 				runWithSnipctl(name, func(f *foldertest.Folder) {
 					if isUpload {
 						f.Importer = foldertest.Upload
 					}
 					test(f)
 				})
-			})
+			}
+			syncScenarios(isUpload, run)
+			lookalikeScenarios(run)
 		})
 	}
 }
