@@ -290,7 +290,8 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
 	case isEarlierVersion, a.isElsewhere(d, a.file.Name):
 	case isInSource && a.Sync && a.file.Handover.isLeaving(d.File):
-		for _, listed := range a.byFile[d.File].donorsNamed(byID(a.ownID(d.plainID(), d.File))) {
+		name := a.ofOwner(byID(a.ownID(d.plainID(), d.File)), d.owner)
+		for _, listed := range a.byFile[d.File].donorsNamed(name) {
 			a.claimed[listed] = a.claimed[listed] || listed.key == d.key
 		}
 	case isInSource && (a.Options.InFolder || a.place.isTracked()):

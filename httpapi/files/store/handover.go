@@ -90,6 +90,14 @@ func (h *Handover) isLeaving(file string) bool {
 func byText(hash string) string { return "text " + hash }
 func byID(id string) string     { return "id " + id }
 
+// ofOwner narrows a name from byText or byID to the documents of one owner.
+func (s *Source) ofOwner(name string, owner snippet.Owner) string {
+	if s.OwnersToken {
+		return name
+	}
+	return name + "\n" + ownerName(owner)
+}
+
 // ownID returns a document's id without the path that qualifies it.
 func (s *Source) ownID(id, file string) string {
 	if own, ok := strings.CutPrefix(id, s.Options.Prefix+file+"#"); ok && !files.IsOneDocument(file) {
@@ -109,6 +117,7 @@ func (s *Source) indexDonors(ctx context.Context, f *storedFile) error {
 	f.donors = map[string][]*stored{}
 	for _, d := range f.docs {
 		for _, name := range []string{byText(d.text), byID(s.ownID(d.plainID(), d.File))} {
+			name = s.ofOwner(name, d.owner)
 			f.donors[name] = append(f.donors[name], d)
 		}
 	}
@@ -124,11 +133,12 @@ func (a *attempt) takeDonor(file, name string, owner snippet.Owner) *stored {
 	if f == nil {
 		return nil
 	}
+	name = a.ofOwner(name, owner)
 	search := donorSearch{file, name}
 	for _, d := range f.donors[name][a.donorsTaken[search]:] {
 		// The rows of a table may all have the same text, so the search doesn't start over.
 		a.donorsTaken[search]++
-		if !a.claimed[d] && a.isOneOwner(d.owner, owner) {
+		if !a.claimed[d] {
 			return d
 		}
 	}
