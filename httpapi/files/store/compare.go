@@ -42,7 +42,7 @@ type comparison struct {
 	// claimed has the stored documents that have a successor, and stale the others of own that are to be deleted.
 	claimed map[*stored]bool
 	stale   []*stored
-	// twins has the additions of the stale documents by their plain ids, for a successor with another owner or suffix.
+	// twins has the additions of the stale documents, for a successor with another key: see indexTwins.
 	twins map[string]*additions
 	// isUnchanged is set if the stored documents were made of the same bytes and options.
 	isUnchanged bool
@@ -415,7 +415,6 @@ func (a *attempt) conclude(s *survey) {
 	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
 	// the text is probably wrong.
 	isInDoubt := s.damaged > 0 || a.IsSkipped || s.documents == 0 && (s.unreadable > 0 || !a.Sync)
-	a.twins = map[string]*additions{}
 	for _, d := range a.own {
 		if a.claimed[d] {
 			continue
@@ -430,10 +429,8 @@ func (a *attempt) conclude(s *survey) {
 			continue
 		}
 		a.stale = append(a.stale, d)
-		if d.added != nil && number == 0 {
-			a.twins[id] = d.added
-		}
 	}
+	a.indexTwins()
 	if s.unreadable > 0 || s.last < 0 { // the next import reports the failures again
 		return
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -145,14 +146,57 @@ func (a *attempt) takeDonor(file, name string, owner snippet.Owner) *stored {
 	return nil
 }
 
+// indexTwins builds a.twins. A stale document's successor may lack its suffix, or have another owner or another id.
+func (a *attempt) indexTwins() {
+	if !slices.ContainsFunc(a.stale, func(d *stored) bool { return d.added != nil }) {
+		return
+	}
+	uses := map[string]int{}
+	for _, d := range a.own {
+		uses[a.ownID(d.plainID(), d.File)]++
+	}
+	a.twins = map[string]*additions{}
+	for _, d := range a.stale {
+		id := a.ownID(d.plainID(), d.File)
+		names := []string{a.ofOwner(byText(d.text), d.owner)}
+		if _, number := splitNumber(id); number == 0 {
+			names = append(names, a.ofOwner(byID(id), d.owner), byText(d.text)+byID(id))
+			if uses[id] == 1 { // an id that several owners use doesn't tell whose row has got the new owner
+				names = append(names, byID(id))
+			}
+		}
+		for _, name := range names {
+			if d.added != nil {
+				a.twins[name] = a.twins[name].merge(d.added)
+			}
+		}
+	}
+}
+
+// twinOf returns the additions of the stale documents that an entry succeeds, or nil.
+func (a *attempt) twinOf(e *entry) *additions {
+	if a.twins == nil {
+		return nil
+	}
+	id := byID(a.ownID(e.id, a.file.Name))
+	if twin := a.twins[a.ofOwner(id, e.owner)]; twin != nil || e.former != nil {
+		return twin
+	}
+	text := byText(textHash(e.parsed.Texts()))
+	ownText := a.ofOwner(text, e.owner)
+	twin := cmp.Or(a.twins[id], a.twins[text+id], a.twins[ownText])
+	delete(a.twins, ownText) // many rows may have this text
+	return twin
+}
+
 // additionsFor returns what users have added to the text of an entry. donor is set if a document of a leaving file
 // has that text, and is to be deleted.
-func (a *attempt) additionsFor(e *entry, text string) (added *additions, donor *stored) {
+func (a *attempt) additionsFor(e *entry, text string, twin *additions) (added *additions, donor *stored) {
 	id := a.ownID(e.id, a.file.Name)
 	if e.former != nil && !e.isUnrelated {
 		added = e.former.added
 	}
-	added = added.merge(a.twins[id])
+	added = added.merge(twin)
 	// A row with an id of its own stays the same row, even if its text is that of another one now.
 	if e.former != nil && (e.former.text == text || !a.isNamedAfter(e.id, e.parsed.Path)) {
 		return added, nil

@@ -131,7 +131,7 @@ func (s *Source) Mark(doc *files.Document, file string) {
 func (a *attempt) planChanges(e *entry) {
 	_, isRepeated := a.repeated[e.position]
 	hasSum := e.position == a.sumAt && a.sum != ""
-	twin := a.twins[a.ownID(e.id, a.file.Name)]
+	twin := a.twinOf(e)
 	if isRepeated || a.isUnchanged && !e.isCurrent || e.isCurrent && !a.needsOrigin(e) && !hasSum && twin == nil {
 		return
 	}
@@ -170,7 +170,7 @@ func (a *attempt) planChanges(e *entry) {
 		return
 	}
 	e.isReplacing = e.former != nil && e.former.text != origin.Text
-	added, donor := a.additionsFor(e, origin.Text)
+	added, donor := a.additionsFor(e, origin.Text, twin)
 	if donor != nil && put.Bytes <= maxSharedBytes {
 		e.changes = append(e.changes, donor.deletion())
 	} else if donor != nil {

@@ -1,8 +1,12 @@
 package ingest_test
 
 import (
+	"archive/zip"
+	"bytes"
 	"fmt"
+	"io"
 	"strings"
+	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/foldertest"
 )
@@ -20,6 +24,17 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.Want("1=one 2=two other.md=Other")
 	})
 
+	run("added metadata doesn't go to another owner's row with the same id", func(f *foldertest.Folder) {
+		f.Request("PUT", "", `{"ids":"per_owner"}`)
+		f.Write("t.jsonl", ownedRow("ann", "1", "a")+ownedRow("bob", "1", "b")+ownedRow("ann", "2", "c"))
+		f.Run("3 0 0 0", "--sync")
+		f.Request("PATCH", "/docs/1?owner_type=user&owner_id=ann", `{"metadata":{"tag":1}}`)
+		f.Request("PATCH", "/docs/2?owner_type=user&owner_id=ann", `{"metadata":{"tag":2}}`)
+		f.Write("t.jsonl", ownedRow("bob", "1", "b")+ownedRow("eve", "1", "e")+ownedRow("eve", "2", "edited"))
+		f.Importer(f, "--sync")
+		f.WantField("tag", "2=2")
+	})
+
 	run("added metadata follows the equal rows of several owners to a new file name", func(f *foldertest.Folder) {
 		f.Write("t.jsonl", ownedRow("ann", "", "yes")+ownedRow("bob", "", "yes"))
 		f.Run("2 0 0 0", "--sync")
@@ -30,10 +45,39 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.Run("3 0 3 0", "--sync")
 		f.WantField("tag", `u.jsonl:2="ann"`)
 	})
+
+	run("added metadata stays with a text that gets another id in its file", func(f *foldertest.Folder) {
+		f.Write("t.csv", "text\none\ntwo\n", "a.zip", zipOf(f.T, "old.md", "Note"))
+		f.Run("3 0 0 0", "--sync")
+		f.Patch("t.csv:2", `{"tag":1}`)
+		f.Patch("a.zip/old.md", `{"tag":2}`)
+		f.Write("t.csv", "id,text\nx,one\ny,two\n", "a.zip", zipOf(f.T, "new.md", "Note"))
+		f.Run("3 0 3 0", "--sync")
+		f.WantField("tag", "a.zip/new.md=2 y=1")
+	})
 }
 
 // ownedRow returns a JSON line. The id may be "".
 func ownedRow(owner, id, text string) string {
 	row := fmt.Sprintf(`{"id":%q,"text":%q,"owner":{"type":"user","id":%q}}`+"\n", id, text, owner)
 	return strings.Replace(row, `"id":"",`, "", 1)
+}
+
+// zipOf returns an archive of files, given as names and contents.
+func zipOf(t *testing.T, files ...string) string {
+	var archive bytes.Buffer
+	w := zip.NewWriter(&archive)
+	for i := 0; i < len(files); i += 2 {
+		file, err := w.Create(files[i])
+		if err == nil {
+			_, err = io.WriteString(file, files[i+1])
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	return archive.String()
 }
