@@ -88,6 +88,9 @@ func (a *attempt) compare(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := a.readCopy(ctx); err != nil {
+		return err
+	}
 	a.donorsTaken = map[donorSearch]int{}
 	for mayFindMore := true; ; mayFindMore = false {
 		if err := a.compareAll(ctx, mayFindMore); !errors.Is(err, errMoreFound) {

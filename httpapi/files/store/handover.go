@@ -27,6 +27,7 @@ type Handover struct {
 	// isRenamed is set if this file has the bytes of the one leaving file.
 	isRenamed bool
 	// gives is set if another file has this one's earlier bytes, and has taken its documents unless it has failed.
+	// It may be a mere copy, so it comes first in lending, unless isRenamed is set.
 	gives bool
 	// parks is set in place of gives if files have swapped names, and this one is stored first.
 	parks bool
@@ -220,7 +221,36 @@ func (a *attempt) additionsFor(e *entry, text string, twin *additions) (added *a
 			return lender.added.merge(added), nil
 		}
 	}
-	return added, nil
+	return added.merge(a.additionsInCopy(e)), nil
+}
+
+// readCopy sets a.copied.
+func (a *attempt) readCopy(ctx context.Context) error {
+	h := &a.file.Handover
+	if !h.gives || len(h.lending) == 0 {
+		return nil
+	}
+	docs := slices.Clone(a.byFile[h.lending[0]].documents())
+	var err error
+	a.copied, err = a.readWords(ctx, slices.DeleteFunc(docs, func(d *stored) bool { return d.added == nil }))
+	return err
+}
+
+// additionsInCopy returns the additions that another file has taken along with this one's earlier bytes, if an entry
+// is an edit of their text. The file was then copied, and not renamed.
+func (a *attempt) additionsInCopy(e *entry) *additions {
+	if len(a.copied) == 0 {
+		return nil
+	}
+	file, id := a.file.Handover.lending[0], e.parsed.First.ID
+	if suffix, isNamed := strings.CutPrefix(id, a.Options.Prefix+a.file.Name); isNamed {
+		id = a.Options.Prefix + file + suffix
+	}
+	d := a.takeDonor(file, byID(id), e.owner)
+	if d == nil || !wordsOf(e.parsed.Texts()).isEditOf(a.copied[d.key]) {
+		return nil
+	}
+	return d.added
 }
 
 // parkedName returns the name under which a file's documents wait for their successor. No real file can have it, so

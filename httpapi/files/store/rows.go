@@ -307,6 +307,12 @@ func (s wordSet) similarity(other wordSet) float64 {
 	return float64(both) / float64(max(s.size()+other.size()-both, 1))
 }
 
+// isEditOf reports whether two texts have most of their words in common. Short ones may do so by chance.
+func (s wordSet) isEditOf(other wordSet) bool {
+	const most, enough = 0.6, 10
+	return s.shared(other) >= enough && s.similarity(other) >= most
+}
+
 // overlaps reports whether one set has nearly all words of the other, as a row has after a column is added.
 func (s wordSet) overlaps(other wordSet) bool {
 	const nearlyAll = 0.8

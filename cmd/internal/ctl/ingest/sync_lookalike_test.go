@@ -55,6 +55,21 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.Run("3 0 3 0", "--sync")
 		f.WantField("tag", "a.zip/new.md=2 y=1")
 	})
+
+	run("added metadata stays with a file that is copied and then edited", func(f *foldertest.Folder) {
+		const policy = "Salaries are reviewed every spring by the board, and nobody else may see the figures. "
+		const minutes = "We met on Monday to plan a summer party near that lake where Tom keeps his old boat."
+		f.Write("pay.md", policy, "log.md", minutes, "t.csv", "text\none\ntwo\n")
+		f.Run("4 0 0 0", "--sync")
+		f.Patch("pay.md", `{"tag":1}`)
+		f.Patch("log.md", `{"tag":2}`)
+		f.Patch("t.csv:2", `{"tag":3}`)
+		f.Write("pay-old.md", policy, "pay.md", policy+"Bonuses too.", "u.csv", "text\none\ntwo\n",
+			"t.csv", "text\none\ntwo\nthree\n",
+			"log-old.md", minutes, "log.md", "Nothing was decided on Friday, because half of us were ill or away.")
+		f.Importer(f, "--sync")
+		f.WantField("tag", "log-old.md=2 pay-old.md=1 pay.md=1 t.csv:2=3 u.csv:2=3")
+	})
 }
 
 // ownedRow returns a JSON line. The id may be "".
