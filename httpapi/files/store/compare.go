@@ -418,8 +418,10 @@ func (a *attempt) conclude(s *survey) {
 	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
 	// the text is probably wrong.
 	isInDoubt := s.damaged > 0 || a.IsSkipped || s.documents == 0 && (s.unreadable > 0 || !a.Sync)
+	// An upload without a source was an earlier version of a folder's file only if they share an id.
+	isGuessRight := slices.ContainsFunc(a.own, func(d *stored) bool { return d.isGuessed && a.claimed[d] })
 	for _, d := range a.own {
-		if a.claimed[d] {
+		if a.claimed[d] || d.isGuessed && !isGuessRight {
 			continue
 		}
 		id := a.ownID(d.plainID(), d.File)

@@ -48,6 +48,8 @@ type stored struct {
 	hasVector             bool
 	// added is nil if users have added nothing.
 	added *additions
+	// isGuessed is set if the document records no source, and only its file's name suggests this one.
+	isGuessed bool
 	// earlier is nil unless the origin is missing, or an earlier release has written it.
 	earlier *earlierOrigin
 }
@@ -175,6 +177,7 @@ func (s *Source) list(ctx context.Context, only ...string) (map[string]*storedFi
 	err := s.Collection.List(ctx, s.filter(only), s.listedOwner(), func(doc *Document) {
 		d := newStored(doc)
 		if len(only) > 0 && s.isEarlierUpload(d, only[0]) {
+			d.isGuessed = s.Options.InFolder && s.Name != ""
 			d.Folder, d.File, d.Prefix = s.Name, only[0], s.Options.Prefix
 		}
 		if !moves.add(d) && !s.has(d) {

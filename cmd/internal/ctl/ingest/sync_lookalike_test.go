@@ -70,6 +70,15 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.Importer(f, "--sync")
 		f.WantField("tag", "log-old.md=2 pay-old.md=1 pay.md=1 t.csv:2=3 u.csv:2=3")
 	})
+
+	run("an earlier upload without a source stays if a folder's file has only its name", func(f *foldertest.Folder) {
+		f.Request("PUT", "/docs/1", `{"content":"uploaded","metadata":{"_import":{"file":"t.csv"}}}`)
+		f.Write("t.csv", "id,text\n7,synced\n")
+		f.Run("1 0 0 0", "--sync")
+		f.Write("t.csv", "id,text\n7,edited\n")
+		f.Run("1 0 0 0", "--sync")
+		f.Want("1=uploaded 7=edited")
+	})
 }
 
 // ownedRow returns a JSON line. The id may be "".
