@@ -118,7 +118,7 @@ func (s *Source) version(file, sha256 string) string {
 	parameters, _ := json.Marshal([]any{ // the metadata has been validated
 		files.VersionOf(file), o.Window, cmp.Or(o.Target, files.DefaultTarget), s.metadataOrNil(),
 		s.ExpiresAt.UnixMilli(), o.Encoding, o.Kind, o.ID, o.Title, strings.Join(o.Text, ","), o.Vector, o.OwnerField,
-		o.Dates, o.Decimals, o.Separator, o.DropVectors, o.Charset,
+		o.Dates, o.Decimals, o.Separator, o.DropVectors, o.Charset, o.RulesWithin(file),
 	})
 	return contentOf(sha256) + shortHash(string(parameters), 6)
 }

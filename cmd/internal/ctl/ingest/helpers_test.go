@@ -66,6 +66,7 @@ func newJob(f *foldertest.Folder, messages io.Writer, args []string) (j *ingest.
 	flags.BoolVar(&o.DropVectors, "drop-vectors", false, "")
 	flags.BoolVar(&o.ForceOwner, "force-owner", false, "")
 	flags.BoolVar(&o.NoIgnore, "no-ignore", false, "")
+	flags.StringArrayVar(&o.Exclude, "exclude", nil, "")
 	flags.StringVar(&o.Prefix, "prefix", "", "")
 	flags.StringVar(&o.Decimals, "decimals", "", "")
 	flags.IntVar(&o.Target, "target", files.DefaultTarget, "")

@@ -81,6 +81,16 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 	})
 }
 
+func TestAnUnchangedArchiveIsReadAgainWithOtherRulesForItsFiles(t *testing.T) {
+	t.Parallel()
+	startFolderTests(t)("zip", func(f *foldertest.Folder) {
+		f.Write("a.zip", zipOf(f.T, "a.md", "A", "b.md", "B", "c.yaml", "c: 1"))
+		f.Run("1 0 0 0", "--exclude=b.md")
+		f.Run("1 1 0 0")
+		f.Run("1 2 0 0", "--config-files")
+	})
+}
+
 // ownedRow returns a JSON line. The id may be "".
 func ownedRow(owner, id, text string) string {
 	row := fmt.Sprintf(`{"id":%q,"text":%q,"owner":{"type":"user","id":%q}}`+"\n", id, text, owner)
