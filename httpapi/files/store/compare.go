@@ -414,7 +414,7 @@ func (a *attempt) conclude(s *survey) {
 		return // a new parser might have made other documents
 	}
 	isForced := a.file.Handover.isForced
-	a.IsSkipped = s.documents+s.unreadable == 0 && len(a.own) > 0 && !isForced && !a.file.isEmptied()
+	a.IsSkipped = s.documents+s.unreadable == 0 && len(a.own) > 0 && !isForced && !a.isEmptied()
 	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
 	// the text is probably wrong.
 	isInDoubt := s.damaged > 0 || a.IsSkipped || s.documents == 0 && (s.unreadable > 0 || !a.Sync)

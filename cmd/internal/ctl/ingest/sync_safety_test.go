@@ -36,6 +36,18 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 	}
 }
 
+func TestTheSyncOfOneFileWithoutBytesIsHeldBack(t *testing.T) {
+	t.Parallel()
+	startFolderTests(t)("table", func(f *foldertest.Folder) {
+		file := f.At(filepath.Join(f.Dir, "t.csv"))
+		f.Write("t.csv", "id,text\n1,one\n2,two\n")
+		file.Run("2 0 0 0", "--sync")
+		f.Truncate("t.csv")
+		wantText(f.T, file.Run("0 0 0 0", "--sync"), "2 documents are held back; --force")
+		file.Run("0 0 2 0", "--sync", "--force")
+	})
+}
+
 func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.Folder))) {
 	for _, released := range []bool{false, true} {
 		begin := func(f *foldertest.Folder) {
