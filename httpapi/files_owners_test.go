@@ -144,7 +144,7 @@ func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 	released := func(t *testing.T, n *node, rows string) {
 		n.storeAsReleased(t, rows, `{"_upload":"f.jsonl","_upload_by":""}`)
 	}
-	for name, store := range map[string]func(*testing.T, *node, string){"now": now, "307f70b": released} {
+	for name, store := range map[string]func(*testing.T, *node, string){"now": now, "level 12": released} {
 		for _, ids := range []string{wire.IDsGlobal, wire.IDsPerOwner} {
 			t.Run(name+", "+ids, func(t *testing.T) {
 				n := startNode(t, nil)
@@ -160,7 +160,7 @@ func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
 	}
 }
 
-// Up to 307f70b, an upload without sync left no origin.
+// Up to format level 12, an upload without sync left no origin.
 func TestUnmarkedRowsAreTheFilesIfItStillHasOneOfThem(t *testing.T) {
 	n := startNode(t, nil)
 	n.storeAsReleased(t, "ann bob -", "{}")

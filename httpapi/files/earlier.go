@@ -12,8 +12,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// snipctl up to 9011f32 has stored one of these hashes with each document of a folder. They tell a later release that
-// a file or a row is unchanged, even if a user has corrected its document since.
+// Up to the first release of format level 13, snipctl has stored one of these hashes with each document of a folder.
+// They tell a later release that a file or a row is unchanged, even if a user has corrected its document since.
 
 // UsualWindow is the window that snipctl assumes if its token may not read that of the collection's model. It is that
 // of the smallest common models.
@@ -29,7 +29,7 @@ func (o *Options) EarlierHashes(name string, open func() (io.ReadCloser, error))
 	var writers []io.Writer
 	for v := VersionOf(name); v > 0; v-- {
 		for _, window := range slices.Compact([]int{o.Window, UsualWindow}) {
-			// Up to 307f70b, the encoding had this default.
+			// Up to format level 12, the encoding had this default.
 			for _, encoding := range slices.Compact([]string{o.Encoding, cmp.Or(o.Encoding, "windows-1252")}) {
 				h := sha256.New()
 				h.Write([]byte(snippet.Sprintf("%d %d %d %q %q %q %q\n",

@@ -15,11 +15,11 @@ import (
 // import after an upgrade only completes the origin of an unchanged document, and so undoes no correction.
 
 const (
-	// uploadField has the prefix and the name of a file that was synced by an upload up to 307f70b, and uploaderField
-	// who has uploaded a row of another owner.
+	// uploadField has the prefix and the name of a file that was synced by an upload up to format level 12, and
+	// uploaderField who has uploaded a row of another owner.
 	uploadField   = "_upload"
 	uploaderField = "_upload_by"
-	// earlierParserVersion was part of the hash of an upload in 9011f32.
+	// earlierParserVersion was part of the hash of an upload in the first release of format level 13.
 	earlierParserVersion = 16
 	// earlierHashDigits is the length of snipctl's hash of a file, without that of the caller's metadata.
 	earlierHashDigits = 32
@@ -34,7 +34,7 @@ type earlierOrigin struct {
 	Documents int `json:"documents,omitempty"`
 	// Inode is empty. Its absence shows that Origin.Fields wasn't recorded.
 	Inode *string `json:"inode,omitempty"`
-	// Held is set on a document that 307f70b has held back. Only a forced sync deletes it.
+	// Held is set on a document that format level 12 has held back. Only a forced sync deletes it.
 	Held string `json:"held,omitempty"`
 }
 
@@ -64,8 +64,8 @@ func (s *Source) isEarlierUpload(d *stored, file string) bool {
 	return d.earlier != nil && d.Folder == "" && d.Prefix+d.File == s.Options.Prefix+file
 }
 
-// earlierMoves has the newest document of each Place.Source of the releases up to 5a00bf7. They recorded that a folder
-// had moved only in the documents that they wrote afterwards.
+// earlierMoves has the newest document of each Place.Source of the releases up to format level 7. They recorded that a
+// folder had moved only in the documents that they wrote afterwards.
 type earlierMoves map[string]*stored
 
 // add reports whether a document is from those releases.
@@ -144,7 +144,7 @@ func (a *attempt) isEarlierUnchanged(e *entry) bool {
 	return hasMetadata && slices.Contains(a.Options.EarlierHashes(a.file.Name, a.file.Open), hash)
 }
 
-// earlierParameters returns the hash of an upload's parameters in 9011f32.
+// earlierParameters returns the hash of an upload's parameters in the first release of format level 13.
 func (s *Source) earlierParameters() string {
 	o := &s.Options
 	parameters, _ := json.Marshal([]any{ // the metadata has been validated
@@ -154,8 +154,8 @@ func (s *Source) earlierParameters() string {
 	return shortHash(string(parameters), 6)
 }
 
-// findUnmarkedRows returns the rows of a table that a release up to 307f70b has imported by itself, which left no
-// origin. A program may have chosen the same ids, so they count only if the file still has the text of one of them.
+// findUnmarkedRows returns the rows of a table that a release up to format level 12 has imported by itself, which left
+// no origin. A program may have chosen the same ids, so they count only if the file still has the text of one of them.
 func (a *attempt) findUnmarkedRows(ctx context.Context, e *entry) (rows []*stored, _ error) {
 	stem, _ := splitNumber(e.id)
 	namesOwners := false

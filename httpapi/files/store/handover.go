@@ -33,7 +33,7 @@ type Handover struct {
 	parks bool
 	// isForced is set if the sync holds nothing back.
 	isForced bool
-	// tokens stands for leaving if a node of 9011f32 has made the plan.
+	// tokens stands for leaving if the first release of format level 13 has made the plan.
 	tokens string
 }
 

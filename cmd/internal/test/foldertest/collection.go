@@ -130,11 +130,11 @@ func (f *Folder) WantField(name, want string) {
 	}
 }
 
-// uploadParameters ends the hash of a file that a node of 9011f32 has stored with default parameters.
+// uploadParameters ends the hash of a file that the first release of format level 13 has stored with defaults.
 const uploadParameters = "B35_DAKg"
 
-// AsReleased gives the documents the origins that 9011f32 would have written, by an upload or else by snipctl. The
-// files must be as they were imported.
+// AsReleased gives the documents the origins that the first release of format level 13 would have written, by an upload
+// or else by snipctl. The files must be as they were imported.
 func (f *Folder) AsReleased(byUpload bool) {
 	listing, err := files.List(f.Dir, files.Options{})
 	f.must(err)
