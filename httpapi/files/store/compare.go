@@ -44,6 +44,10 @@ type comparison struct {
 	stale   []*stored
 	// twins has the additions of the stale documents, for a successor with another key: see indexTwins.
 	twins map[string]*additions
+	// members has the stored documents that may be an archive's files, by their texts, and arriving the texts that are
+	// to be written. Both are nil if none of those documents has additions.
+	members  map[string]*stored
+	arriving map[string]bool
 	// isUnchanged is set if the stored documents were made of the same bytes and options.
 	isUnchanged bool
 	// sum is for the document at the position sumAt.
@@ -125,6 +129,9 @@ func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
 	versions := (&storedFile{docs: a.own}).versions()
 	a.isUnchanged = versions != nil && !a.Replace && slices.Contains(versions, a.version(a.file.Name, a.file.SHA256()))
 	a.indexOwn()
+	if err := a.indexMembers(ctx); err != nil {
+		return err
+	}
 	if err := a.numberRows(ctx); err != nil {
 		return err
 	}
@@ -399,6 +406,9 @@ func (a *attempt) note(e *entry, s *survey) {
 	}
 	if a.isVerbatim(e) {
 		return
+	}
+	if a.arriving != nil && !e.isCurrent {
+		a.arriving[textHash(e.parsed.Texts())] = true
 	}
 	s.tally += now.term
 	s.last = e.position

@@ -45,9 +45,10 @@ func uploadIn(fields map[string]json.RawMessage) (o Origin) {
 	return o
 }
 
-// completeEarlier infers what wasn't recorded: all that an unedited document has is from its file.
+// completeEarlier infers what wasn't recorded: all that an unedited document has is from its file. A parked
+// document is a copy, which got its complete origin when it was made.
 func (o *Origin) completeEarlier(doc *Document, fields map[string]json.RawMessage) {
-	if o.File == "" || doc.IsEdited {
+	if o.File == "" || doc.IsEdited || strings.HasSuffix(o.File, parkedName("")) {
 		return
 	}
 	o.Expires = true

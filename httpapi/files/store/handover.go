@@ -174,6 +174,29 @@ func (a *attempt) indexTwins() {
 	}
 }
 
+// indexMembers builds a.members. Plan doesn't look into an archive, so it can't see that its files have other names.
+func (a *attempt) indexMembers(ctx context.Context) error {
+	var members []*stored
+	for _, d := range a.own {
+		if _, number := splitNumber(d.plainID()); number == 0 && !files.IsOneDocument(d.File) {
+			members = append(members, d)
+		}
+	}
+	if !slices.ContainsFunc(members, func(d *stored) bool { return d.added != nil }) {
+		return nil
+	}
+	if err := a.readTexts(ctx, members); err != nil {
+		return err
+	}
+	a.members, a.arriving = map[string]*stored{}, map[string]bool{}
+	for _, d := range members {
+		if name := a.ofOwner(byText(d.text), d.owner); a.members[name] == nil || d.added != nil {
+			a.members[name] = d
+		}
+	}
+	return nil
+}
+
 // twinOf returns the additions of the stale documents that an entry succeeds, or nil.
 func (a *attempt) twinOf(e *entry) *additions {
 	if a.twins == nil {
@@ -201,6 +224,13 @@ func (a *attempt) additionsFor(e *entry, text string, twin *additions) (added *a
 	// A row with an id of its own stays the same row, even if its text is that of another one now.
 	if e.former != nil && (e.former.text == text || !a.isNamedAfter(e.id, e.parsed.Path)) {
 		return added, nil
+	}
+	member := a.members[a.ofOwner(byText(text), e.owner)]
+	if member != nil && e.parsed.Path != a.file.Name && a.isNamedAfter(e.id, e.parsed.Path) {
+		if e.former != nil && a.arriving[e.former.text] { // its additions go along with its text
+			return member.added, nil
+		}
+		return member.added.merge(added), nil
 	}
 	for _, file := range a.file.Handover.leaving {
 		names := []string{byID(id), byText(text)}
@@ -269,6 +299,9 @@ func (a *attempt) park(ctx context.Context) (*Refusal, error) {
 	err := a.read(ctx, keys, true, func(doc *Document) {
 		d, fields := newStored(doc), decodeFields(doc.Metadata)
 		o := originIn(fields, d.id(), d.owner)
+		if o.For == "" {
+			o.completeEarlier(doc, fields)
+		}
 		o.File = parkedName(a.file.Name)
 		id := d.id()
 		if a.isNamedAfter(d.plainID(), a.file.Name) {

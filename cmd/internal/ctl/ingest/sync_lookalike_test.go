@@ -56,6 +56,33 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.WantField("tag", "a.zip/new.md=2 y=1")
 	})
 
+	run("added metadata follows the files of an archive that swap their names", func(f *foldertest.Folder) {
+		f.Write("a.zip", zipOf(f.T, "a.md", "A", "b.md", "B", "c.md", "C", "d.md", "D"))
+		f.Run("4 0 0 0", "--sync")
+		f.Patch("a.zip/a.md", `{"tag":"A"}`)
+		f.Patch("a.zip/c.md", `{"tag":"C"}`)
+		f.Patch("a.zip/d.md", `{"tag":"D"}`)
+		f.Write("a.zip", zipOf(f.T, "a.md", "B", "b.md", "A", "c.md", "New", "d.md", "C", "e.md", "D"))
+		f.Run("5 0 0 0", "--sync")
+		f.WantField("tag", `a.zip/b.md="A" a.zip/c.md="C" a.zip/d.md="C" a.zip/e.md="D"`)
+	})
+
+	run("an added expiry follows the files of an earlier release that swap their names", func(f *foldertest.Folder) {
+		f.Write("a.md", "A", "b.md", "B")
+		f.Run("2 0 0 0", "--sync")
+		f.AsReleased(true)
+		f.Request("PATCH", "/docs/a.md", `{"expires_at":"2100-01-01T00:00:00Z"}`)
+		f.Request("PATCH", "/docs/b.md", `{"expires_at":"2100-01-01T00:00:00Z"}`)
+		f.Write("a.md", "B", "b.md", "A")
+		f.Importer(f, "--sync")
+		f.Want("a.md=B b.md=A")
+		for _, doc := range f.Documents() {
+			if doc.ExpiresAt == nil {
+				f.T.Errorf("%s has lost its expiry", doc.ID)
+			}
+		}
+	})
+
 	run("added metadata stays with a file that is copied and then edited", func(f *foldertest.Folder) {
 		const policy = "Salaries are reviewed every spring by the board, and nobody else may see the figures. "
 		const minutes = "We met on Monday to plan a summer party near that lake where Tom keeps his old boat."
