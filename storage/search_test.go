@@ -324,7 +324,7 @@ func TestNothingOfADeletedCollectionStaysInTheTextIndex(t *testing.T) {
 	var rows map[string][]byte
 	eventually(t, "a segment", func() bool {
 		rows = wordsOf(t, db, c.ID)
-		return len(rows) > 30
+		return len(rows) >= 3 // a packed row, the term index and the word list, which are written together
 	})
 	gone := func() bool { return len(wordsOf(t, db, c.ID)) == 0 }
 	must(t, db.words.Purge(t.Context())) // waits for the end of the flush
@@ -545,8 +545,9 @@ func TestCachedPostingsStayBelowTheirLimitAndGoWithTheirSegments(t *testing.T) {
 		commit(t, db, func(b *Batch) { put(t, b, c, fmt.Sprint("d", i), owner(i%2), 20, 0) })
 		eventually(t, "a segment", func() bool { return db.words.Stats().WordDeltaBytes < 100 })
 		for n := range 20 {
+			q := snippet.Search{Text: fmt.Sprint("+snippet +", n), Syntax: snippet.Operators, Limit: 1000}
 			for range 2 { // the second search finds the postings in the cache
-				if got := find(t, db, snippet.Search{Text: fmt.Sprint("+snippet +", n), Limit: 1000}); len(got) != i+1 {
+				if got := find(t, db, q); len(got) != i+1 {
 					t.Fatalf("%d documents are found, want %d", len(got), i+1)
 				}
 			}

@@ -234,6 +234,8 @@ def test_options_of_searches(notes: Any) -> None:
     assert (hits[0].index, hits.speakers, hits.around[0].year) == (0, ["Ana"], 2021)
     hits = notes.search("Which ships did Ana like in 2021?", understand=False)
     assert (hits.speakers, hits.around) == ([], None)
+    # A date outweighs a better match only for a turn or a fact.
+    notes.put(2021, "User: We receive cranes.", created_at=datetime(2021, 6, 1, tzinfo=UTC))
     assert notes.recall("cranes or barges in 2021")[0].id == "2021"
     assert notes.recall("cranes or barges in 2021", understand=False)[0].id == "other"
 

@@ -156,6 +156,8 @@ test("searches take time, typos and relevance", options, async () => {
   const { understood } = await notes.search("Which ships did Ana like in 2021?");
   assert.deepEqual([understood.speakers, understood.around.from], [["Ana"], new Date("2021-01-01T00:00:00Z")]);
   assert.deepEqual((await notes.search("What does Ana like?", { understand: false })).understood.speakers, []);
+  // A date outweighs a better match only for a turn or a fact.
+  await notes.put({ id: 2021, content: "User: We receive", createdAt: new Date(2021, 5) });
   assert.equal((await notes.recall("receive ships in 2021"))[0].id, "2021");
   assert.equal((await notes.recall("receive ships in 2021", { understand: false }))[0].id, "chat");
 });

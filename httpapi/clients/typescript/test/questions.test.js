@@ -5,7 +5,7 @@ import { Snipdb } from "snipdb";
 
 test("a search always names its syntax, and returns the codes of its warning", async () => {
   const sent = [];
-  const fetch = async (url, { body }) => {
+  const fetch = (url, { body }) => {
     sent.push(JSON.parse(body).syntax);
     return Response.json({ hits: [], warning: "the model is away", warning_codes: ["words_only"] });
   };
