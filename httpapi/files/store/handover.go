@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/files"
@@ -33,6 +34,8 @@ type Handover struct {
 	parks bool
 	// isForced is set if the sync holds nothing back.
 	isForced bool
+	// spareUpTo is the highest revision of the leaving files, if their notes may make room at a quota, or else 0.
+	spareUpTo uint64
 	// tokens stands for leaving if the first release of format level 13 has made the plan.
 	tokens string
 }
@@ -60,6 +63,9 @@ func (h Handover) String() string {
 			lines = append(lines, flag.line)
 		}
 	}
+	if h.spareUpTo > 0 {
+		lines = append(lines, "<"+strconv.FormatUint(h.spareUpTo, 10))
+	}
 	if len(lines) == 0 {
 		return ""
 	}
@@ -76,6 +82,10 @@ func ParseHandover(text string) (h Handover) {
 			h.leaving = append(h.leaving, file)
 		} else if file, ok := strings.CutPrefix(line, "+"); ok {
 			h.lending = append(h.lending, file)
+		} else if number, ok := strings.CutPrefix(line, "<"); ok {
+			if revision, err := strconv.ParseUint(number, 10, 64); err == nil {
+				h.spareUpTo = revision
+			}
 		}
 		for _, flag := range h.flags() {
 			*flag.isSet = *flag.isSet || line == flag.line
@@ -86,6 +96,22 @@ func ParseHandover(text string) (h Handover) {
 
 func (h *Handover) isLeaving(file string) bool {
 	return slices.Contains(h.leaving, file) || h.tokens != "" && strings.Contains(h.tokens, shortHash(file, 9)+".")
+}
+
+// spareDocuments returns the documents of missing notes that may be deleted early, to make room for this file. A
+// table's rows and a document with additions may still be the donors of a later file.
+func (a *attempt) spareDocuments() (spare []*stored) {
+	h := &a.file.Handover
+	mustStay := func(d *stored) bool {
+		return d.revision > h.spareUpTo || !d.isTracked() || d.added != nil || a.claimed[d]
+	}
+	for _, file := range h.leaving {
+		docs := a.byFile[file].documents()
+		if a.Sync && files.IsOneDocument(file) && !slices.ContainsFunc(docs, mustStay) {
+			spare = append(spare, docs...)
+		}
+	}
+	return spare
 }
 
 // A donor is found by its text, or by the id that its file has given it.

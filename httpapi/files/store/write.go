@@ -340,9 +340,12 @@ func (a *attempt) refuse(e *entry, refusal *Refusal) {
 	e.changes = nil
 }
 
-// swap writes the documents that a quota has kept out in place of the stale ones, which are otherwise deleted last.
+// swap writes the documents that a quota has kept out in place of the stale and the spare ones, which are otherwise
+// deleted last.
 func (a *attempt) swap(ctx context.Context) (hasMore bool, _ error) {
 	if !a.hasFailures {
+		own := a.stale
+		a.stale = slices.Concat(own, a.spareDocuments())
 		attempted := a.overQuota
 		if len(a.stale) == 0 { // nothing makes room, but the first attempt of the request may have had more to do
 			attempted = nil
@@ -358,6 +361,7 @@ func (a *attempt) swap(ctx context.Context) (hasMore bool, _ error) {
 			}
 			return hasMore, nil
 		}
+		a.stale = own
 	}
 	a.giveUpSwap()
 	return false, nil

@@ -230,6 +230,23 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Has(text, 1)
 	})
 
+	run("a missing file makes room for a new one at the quota", func(f *foldertest.Folder) {
+		f.Write("a.md", "A", "b.md", "B", "c.md", "C", "d.md", "D")
+		f.Run("4 0 0 0", asOwner...)
+		f.Quota(`"documents":4`)
+		f.Write("a.md", "", "e.md", "E", "b.md", "Edited")
+		f.Run("2 2 1 0", asOwner...)
+		f.Write("b.md", "", "c.md", "", "f.md", "F", "g.md", "G") // either may be the new version of a missing file
+		f.Run("0 2 0 2", asOwner...)
+		f.Run("2 2 2 0", append([]string{"--force"}, asOwner...)...)
+		f.Want("d.md=D e.md=E f.md=F g.md=G")
+
+		f.Patch("d.md", `{"tag":1}`)
+		f.Write("d.md", "", "h.md", "H")
+		f.Run("0 3 0 1", asOwner...)
+		f.WantField("tag", "d.md=1")
+	})
+
 	run("a large rename at the quota breaks off", func(f *foldertest.Folder) {
 		f.Write("t.csv", foldertest.NumberedRows(1, 1200))
 		f.Run("1200 0 0 0", asOwner...)
