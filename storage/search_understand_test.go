@@ -313,21 +313,20 @@ func TestAnAsideAboutTimeBuriesNoBetterDocument(t *testing.T) {
 		newDay = 188 // in the week before the search
 	)
 	thanks := chat("talk", newDay, []float64{0.35, 0}, "User: That was a long parental leave.", "Assistant: Noted.")
+	weakerPage := []memory{fact("new", newDay, weaker, 0.4)}
 	for _, c := range []struct {
 		name, question, want string
 		added                []memory
 	}{
-		{"a weaker page", aside, "old", []memory{fact("new", newDay, weaker, 0.4)}},
+		{"a weaker page", aside, "old", weakerPage},
 		{"a page with a label", aside, "old", []memory{fact("new", newDay, "Badges: "+weaker, 0.4)}},
 		{"pages with the same heading", aside, "old", append(unrelatedFacts(30)[5:],
 			fact("new", newDay, "Eligibility: A badge works during a long absence, such as parental leave.", 0.4),
 			fact("other", 10, "Eligibility: All staff.", 0))},
-		{"a question about the past", "What was said about how long parental leave is last week?", "new",
-			[]memory{fact("new", newDay, weaker, 0.4)}},
-		{"the asker's past", "What did I get as parental leave when my baby was born last week?", "old",
-			[]memory{fact("new", newDay, weaker, 0.4)}},
+		{"a question about the past", "What was said about how long parental leave is last week?", "new", weakerPage},
+		{"the asker's past", "What did I get as parental leave when my baby was born last week?", "old", weakerPage},
 		{"the past, and a second clause", "What was born last week is a baby, so how long is parental leave?", "old",
-			[]memory{fact("new", newDay, weaker, 0.4)}},
+			weakerPage},
 		{"an entry of an FAQ", aside, "old", []memory{fact("new", newDay, "A: "+weaker, 0.4)}},
 		{"an equal page", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68)}},
 		{"an equal page beside turns", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68), thanks}},
@@ -335,7 +334,15 @@ func TestAnAsideAboutTimeBuriesNoBetterDocument(t *testing.T) {
 			fact("new", newDay, "After the release and a short trip to Rome, Kim took parental leave for a month.", 0.5),
 			fact("short", 10, "Lee took parental leave.", 0.8),
 		}},
-		{"no topic", "What was parental last week?", "new", []memory{fact("new", newDay, weaker, 0.4)}},
+		{"no topic", "What was parental last week?", "new", weakerPage},
+		{"an aside before one word", "I was off last week. What is parental?", "old", weakerPage},
+		{"an aside after one word", "What is parental? I was off last week.", "old", weakerPage},
+		{"an aside without a question mark", "I was off last week. what is parental", "old", weakerPage},
+		{"an aside without words of its own", "I was off last week. What is parental leave?", "old", weakerPage},
+		{"an aside with a calendar date", "I was off on 8 July 1970. What is parental?", "old", weakerPage},
+		{"a date in both sentences", "I was off last week. What was parental last week?", "new", weakerPage},
+		{"a date in the first of two questions", "What was parental last week? What was it?", "new", weakerPage},
+		{"a full stop within the date", "Am 8. Juli 1970 parental?", "new", weakerPage},
 		{"a fact", aside, "new", []memory{remembered(fact("new", newDay, weaker, 0.4))}},
 		{"a role's turn", aside, "new", []memory{fact("new", newDay, "User: "+weaker, 0.4)}},
 		{"a speaker's turn", aside, "new", []memory{chat("new", newDay, []float64{0.4, 0}, "Bo: "+weaker, "Bo: Fine.")}},

@@ -138,6 +138,8 @@ type Understanding struct {
 	hasSpeaker, hasDates bool
 	// sparesOrdinary is the result of SparesOrdinary.
 	sparesOrdinary bool
+	// isAside means that the date stands in another sentence than the question.
+	isAside bool
 	// twoVectors is snippet.Search.HasTwoVectors.
 	twoVectors bool
 }
@@ -178,13 +180,16 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u.Around = period
 	u.hasDates = true
 	u.DateWords = u.question.UseDates(list)
-	u.sparesOrdinary = len(u.Speakers) == 0 && !u.lacksTopic(q) && !u.question.AsksWhatHappened()
+	u.isAside = u.question.IsAside(list)
+	asksByDate := !u.isAside && (u.lacksTopic(q) || u.question.AsksWhatHappened())
+	u.sparesOrdinary = len(u.Speakers) == 0 && !asksByDate
 	return u, &around
 }
 
 // SparesOrdinary reports whether the query's date may be a mere aside, as in "I joined last week. How do I get a
-// laptop?", so that ordinary documents get only a small boost by it. A date is no aside if the query says little else,
-// asks only what happened, or asks about a speaker of the searched conversations.
+// laptop?", so that ordinary documents get only a small boost by it. A date keeps its full boost if the query asks
+// about a speaker of the searched conversations, or if the date is part of a question that says little else or asks
+// only what happened.
 func (u *Understanding) SparesOrdinary() bool { return u.sparesOrdinary }
 
 // Kind says how much a date in the query says about a hit. Shards exchange these values.
@@ -194,8 +199,9 @@ type Kind uint8
 const (
 	// Memory is a turn of a conversation, or a remembered fact. People ask for these by their time.
 	Memory Kind = iota
-	// OnTopic is any other snippet that has every word of the query besides the date. An aside would have brought words
-	// of its own, such as "joined", so the date is probably what tells such hits apart.
+	// OnTopic is any other snippet that has every word of the query besides the date, if the date is part of the
+	// question. An aside would have brought words of its own, such as "joined", so the date is probably what tells such
+	// hits apart.
 	OnTopic
 	// Ordinary is any other snippet.
 	Ordinary
@@ -203,7 +209,7 @@ const (
 
 // KindOf returns the kind of a snippet that is no Memory.
 func (u *Understanding) KindOf(title, content string) Kind {
-	if u.question.HasSubject(title, content) {
+	if !u.isAside && u.question.HasSubject(title, content) {
 		return OnTopic
 	}
 	return Ordinary

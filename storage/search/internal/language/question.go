@@ -71,6 +71,33 @@ func (q *Question) AsksWhatHappened() bool {
 	return pastQuestion.MatchString(q.query) && !speaker.IsAboutAsker(q.query)
 }
 
+// questionOpening matches the beginning of an English question, which people often type without a question mark.
+var questionOpening = regexp.MustCompile(`(?i)^\s*(what|who|where|which|when|why|how)\b`)
+
+// IsAside reports whether the query has a question, and its dates d stand wholly in other sentences, as in "I was off
+// yesterday. What is vendoring?"
+func (q *Question) IsAside(d Dates) bool {
+	var statements string
+	asks := false
+	for sentence := range speaker.Sentences(q.query) {
+		if speaker.Asks(sentence) || questionOpening.MatchString(sentence) {
+			asks = true
+		} else {
+			statements += sentence
+		}
+	}
+	// The statements must supply every word, because the question may repeat the date, and the full stop in "am 8. Mai"
+	// looks like the end of a sentence.
+	for word := range strings.FieldsSeq(q.wordsOf(d)) {
+		_, rest, found := strings.Cut(statements, word)
+		if !found {
+			return false
+		}
+		statements = rest
+	}
+	return asks
+}
+
 // Dates are the days, months or years of a query.
 type Dates struct {
 	list []dates.Date
