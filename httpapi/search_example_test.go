@@ -94,6 +94,16 @@ func TestTheOwnerOfAnExample(t *testing.T) {
 			t.Errorf("the example %q is refused with: %s", id, got)
 		}
 	}
+	// Clients fill in like.owner themselves, so the error says which owner was asked for.
+	for _, id := range []string{"mine", "nobodys", "absent"} {
+		body := `{"like":{"id":"` + id + `","owner":` + bob + `},"owners":[` + bob + `,` + a1 + `]}`
+		got := n.want(t, 404, nil, "POST", notes+"/search", body, root...).problem(t).Detail
+		want := `the owner "agent/bob" has no document "` + id + `" in collection "notes"; ` +
+			"like.owner names the example's owner"
+		if got != want {
+			t.Errorf("the example %q is refused with: %s", id, got)
+		}
+	}
 	n.wantHits(t, notes, `{"like":{"id":"mine"}}`, "", own...)
 	for _, id := range []string{"theirs", "nobodys"} {
 		n.want(t, 404, nil, "POST", notes+"/search", `{"like":{"id":"`+id+`"}}`, own...)

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -33,8 +32,8 @@ type Lookup struct {
 	Among []snippet.Owner
 	// NowMs is the time against which the expiry of documents is checked.
 	NowMs int64
-	// OwnerFields are the request's fields for Owner, unless they are the usual parameters.
-	OwnerFields string
+	// IsExample means that the document is the example of a search, whose owner the field like.owner names.
+	IsExample bool
 }
 
 // Key returns the key of the document that the request means by an id.
@@ -61,18 +60,28 @@ func (l Lookup) Document(v View, coll *snippet.Collection, id string) (*snippet.
 	key := l.Key(coll, id)
 	doc, err := Document(v, coll.ID, key)
 	if err == nil && l.Missing(doc) {
-		hint := ""
-		switch {
-		case coll.IDsPerOwner && key.Owner().IsZero():
-			hint = "; its ids are per owner, so name the document's owner with " +
-				cmp.Or(l.OwnerFields, "owner_type and owner_id")
-		case len(l.Among) > 0: // the same words whether or not another owner has the document
-			hint = " among the request's owners; name another owner with " + l.OwnerFields
-		}
-		err = apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s",
-			key, coll.Name, hint)
+		err = l.notFound(coll, id)
 	}
 	return doc, err
+}
+
+// notFound returns the error for a missing document. Its words are the same whether or not another owner has the id.
+func (l Lookup) notFound(coll *snippet.Collection, id string) error {
+	key := l.Key(coll, id)
+	hint := ""
+	switch {
+	case l.IsExample && !l.Owner.IsZero(): // a client may have filled in the owner without its user's knowledge
+		return apierr.New(wire.CodeNotFound, "",
+			"the owner %q has no document %q in collection %q; like.owner names the example's owner",
+			l.Owner.Type+"/"+l.Owner.ID, id, coll.Name)
+	case l.IsExample && coll.IDsPerOwner:
+		hint = "; its ids are per owner, so name the document's owner with like.owner"
+	case coll.IDsPerOwner && key.Owner().IsZero():
+		hint = "; its ids are per owner, so name the document's owner with owner_type and owner_id"
+	case len(l.Among) > 0:
+		hint = " among the request's owners; name another owner with like.owner"
+	}
+	return apierr.New(wire.CodeNotFound, "", "there is no document %s in collection %q%s", key, coll.Name, hint)
 }
 
 // DocumentsFrom returns q.Limit documents after the first offset ones. It reads

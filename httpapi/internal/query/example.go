@@ -90,7 +90,7 @@ func findExample(v View, coll *snippet.Collection, r Request, q *snippet.Search)
 	case owner.IsZero():
 		among = q.Owners
 	}
-	return Lookup{Owner: owner, Among: among, NowMs: q.NowMs, OwnerFields: "like.owner"}.Document(v, coll, r.Like.ID)
+	return Lookup{Owner: owner, Among: among, NowMs: q.NowMs, IsExample: true}.Document(v, coll, r.Like.ID)
 }
 
 // meanVector returns the mean of the vectors that the snippets have. It returns nil if they have none, or cancel out.
