@@ -103,3 +103,27 @@ func TestErrorsNeverAdviseToDropAnEmptyListOfOwners(t *testing.T) {
 		}
 	}
 }
+
+// Deleting the collection would erase the documents of all other owners too.
+func TestADeletionForAnOwnerIsNeverAdvisedToDeleteTheCollection(t *testing.T) {
+	n := startSecured(t)
+	root := n.as(rootToken)
+	own := n.as(n.token(t, `{"role":"write","owner":{"type":"agent","id":"a1"}}`))
+	const owner = "owner_type=agent&owner_id=a1"
+	for _, c := range []struct {
+		query, advice string
+		headers       []string
+	}{
+		{"filter={}", "delete the collection", root},
+		{"filter={}&" + owner, "leave out the filter", root},
+		{"filter={}", "leave out the filter", own},
+	} {
+		got := n.want(t, 400, nil, "DELETE", notes+"/docs?"+c.query, "", c.headers...).problem(t).Detail
+		if !strings.Contains(got, c.advice) || strings.Contains(got, "collection") && strings.Contains(got, "owner") {
+			t.Errorf("%s is refused with %q, want only the advice %q", c.query, got, c.advice)
+		}
+	}
+	n.want(t, 200, nil, "DELETE", notes+"/docs?"+owner, "", own...)
+	n.want(t, 404, nil, "GET", notes+"/docs/mine", "", root...)
+	n.want(t, 200, nil, "GET", notes+"/docs/theirs", "", root...)
+}
