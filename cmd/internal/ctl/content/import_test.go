@@ -44,7 +44,9 @@ func importServer(t *testing.T, status func(id string) int) (url string, docs ma
 		_ = answer.Encode(wire.ImportResult{Done: true, LastLine: line})
 	})
 	mux.HandleFunc("POST /v1/collections/c/batch", func(w http.ResponseWriter, r *http.Request) {
-		var in struct{ Operations []struct{ Doc wire.DocumentInput } }
+		var in struct {
+			Operations []struct{ Doc wire.DocumentInput }
+		}
 		_ = json.NewDecoder(r.Body).Decode(&in)
 		for _, o := range in.Operations {
 			if code := status(o.Doc.ID); code >= 300 {
