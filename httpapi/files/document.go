@@ -98,7 +98,8 @@ func (d *Document) Digest(owner snippet.Owner) []byte {
 	}
 	add(owner.Type, owner.ID, doc.Title, string(metadata))
 	for _, t := range []*wire.Time{doc.CreatedAt, doc.RenewedAt, doc.SavedAt, doc.ExpiresAt} {
-		if buffer = append(buffer, ','); t != nil {
+		buffer = append(buffer, ',')
+		if t != nil {
 			buffer = binary.AppendVarint(buffer, t.UnixMilli())
 		}
 	}

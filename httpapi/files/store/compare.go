@@ -194,7 +194,8 @@ func (a *attempt) locate(e *entry) {
 	e.former = cmp.Or(e.former, a.holders[e.key])
 	if e.former == nil && len(a.holders)+len(a.qualified) > 0 {
 		qualified := a.Options.QualifiedID(e.parsed.Path, e.id)
-		if e.former = a.holders[a.Options.KeyOf(qualified, e.owner)]; a.qualified[e.key] {
+		e.former = a.holders[a.Options.KeyOf(qualified, e.owner)]
+		if a.qualified[e.key] {
 			e.id = qualified
 		}
 	}

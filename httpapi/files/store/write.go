@@ -156,7 +156,8 @@ func (a *attempt) planChanges(e *entry) {
 		e.changes = append(e.changes, change)
 		return
 	}
-	if fields = withoutOrigin(fields); fields == nil {
+	fields = withoutOrigin(fields)
+	if fields == nil {
 		fields = map[string]json.RawMessage{}
 	}
 	origin := a.originOf(e, a.place, fields)

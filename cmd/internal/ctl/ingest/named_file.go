@@ -95,7 +95,8 @@ func (r *fileReader) hold() bool {
 	size := 0
 	for p := range r.parse(source, r.creating(source.Items)) {
 		r.held = append(r.held, p)
-		if size += int(p.doc.Bytes) + documentOverhead; size > maxHeldBytes {
+		size += int(p.doc.Bytes) + documentOverhead
+		if size > maxHeldBytes {
 			r.held = nil
 			return false
 		}
