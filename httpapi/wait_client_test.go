@@ -83,7 +83,8 @@ func TestTheClientWaitsForTheVectorsOfItsOwnDocuments(t *testing.T) {
 	check(cl.AppendSnippets(ctx, "c", "x/a", wire.SnippetsInput{Snippets: doc.Snippets}, ann, wait))
 	check(cl.Batch(ctx, "c", []wire.Operation{{Op: wire.OpPutDoc, ID: "b", Doc: &doc}}, ann, wait))
 	check(cl.Remember(ctx, "c", wire.RememberInput{Text: "Ann likes tea."}, ann, wait))
-	check(cl.ImportFile(ctx, "c", client.File{Name: "g.jsonl", Data: []byte(ownedRows("ann/b ann/c"))}, wait))
-	file := client.File{Name: "h.jsonl", Data: []byte(ownedRows("-/x/a"))}
+	file := client.File{Name: "g.jsonl", Data: []byte(ownedRows("ann/b ann/c")), Replace: true}
+	check(cl.ImportFile(ctx, "c", file, wait))
+	file = client.File{Name: "h.jsonl", Data: []byte(ownedRows("-/x/a")), Replace: true}
 	check(cl.ImportFile(ctx, "c", file, ann, wait, client.IdempotencyKey("own")))
 }
