@@ -413,7 +413,9 @@ func TestADamagedTextIndexIsFoundAndRebuilt(t *testing.T) {
 			w.Put([]byte(wordsKey(coll, "t")), nil, counts(2, 3, 4, 0))
 		}},
 		{"a removed snippet comes back", "not those of the texts", func(w textindex.Rows, coll uint32, _ map[string][]byte) {
-			w.Delete([]byte(wordsKey(coll, "r"+number(2))))
+			for n := range uint64(11) { // the deleted document's tombstones are one run, stored under its first number
+				w.Delete([]byte(wordsKey(coll, "r"+number(n))))
+			}
 		}},
 		{"a snippet is marked as removed", "marked as removed", func(w textindex.Rows, coll uint32, _ map[string][]byte) {
 			w.Put([]byte(wordsKey(coll, "r"+number(12))), nil, []byte(number(1)))
