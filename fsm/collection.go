@@ -37,6 +37,11 @@ func (c *change) createCollection() error {
 		Revision:  c.revision,
 	}
 	c.coll.FeedSinceCreation = c.sys.level >= storage.FeedLevel
+	if e := c.defaultEmbedder; e != nil {
+		if err := c.configure(&command.PutCollection{Embedder: &e.Name, Dimension: &e.Dimension}); err != nil {
+			return err
+		}
+	}
 	return c.recordCreator()
 }
 

@@ -172,6 +172,27 @@ func largeMetadataEntries() [][]*command.Command {
 	}
 }
 
+// defaultEmbedderEntries is a small log in which the nodes have different default embedders.
+func defaultEmbedderEntries() [][]*command.Command {
+	with := func(name string, m *command.Mutation) *command.Mutation {
+		m.DefaultEmbedder = &command.DefaultEmbedder{Name: name, Dimension: 3}
+		return m
+	}
+	settings := func() *command.Mutation { return putColl(&command.PutCollection{}) }
+	return [][]*command.Command{
+		{setLevel(14)},
+		{mutation(with("refused", when(ifRevision(9), putDoc("d"))))},
+		{mutation(with("no name", putDoc("d")))},
+		{keyed("k1", "r", mutation(with("a", putDoc("d")))), mutation(with("b", putDoc("e")))},
+		{keyed("k1", "r", mutation(with("b", putDoc("d"))))},
+		{mutation(with("b", settings()))}, // it stays a
+		{batchOf(deleteColl(), with("b", putDoc("d")), settings())},
+		{mutation(in("none", settings()))},
+		{mutation(in("none", with("a", settings())))},
+		{mutation(in("new", with("a", settings())))},
+	}
+}
+
 func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
@@ -189,6 +210,8 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 
 		"golden-v13-clock.txt": clockEntries(),
 		"golden-v13-brief.txt": briefEntries(),
+
+		"golden-v14-embedder.txt": defaultEmbedderEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

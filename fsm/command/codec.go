@@ -148,7 +148,8 @@ func (o Outcome) Kept() bool {
 // shard or do something there first.
 func (o Outcome) OfShards() bool {
 	switch o {
-	case Outcome_WRONG_SHARD, Outcome_REDIRECTED, Outcome_ID_ENTRY_NEEDED, Outcome_COLLECTION_NEEDED:
+	case Outcome_WRONG_SHARD, Outcome_REDIRECTED, Outcome_ID_ENTRY_NEEDED, Outcome_COLLECTION_NEEDED,
+		Outcome_COLLECTION_NOT_NEW:
 		return true
 	}
 	return false
