@@ -42,19 +42,44 @@ func (oneEmbedder) Reproduces(
 	return true, nil
 }
 
+// atBothLevels runs a test at a node with the default embedder "e", during an upgrade and after it.
+func atBothLevels(t *testing.T, test func(*testing.T, *node)) {
+	for _, upgrading := range []bool{true, false} {
+		t.Run(fmt.Sprint("upgrading=", upgrading), func(t *testing.T) {
+			n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+			n.upgrading = upgrading
+			test(t, n)
+		})
+	}
+}
+
+// embedder returns the embedder of the collection notes.
+func (n *node) embedder(t *testing.T) string {
+	t.Helper()
+	v := n.view()
+	defer v.Close()
+	got, err := v.Collection("notes")
+	if got == nil {
+		t.Fatalf("there is no collection: %v", err)
+	}
+	return got.Embedder
+}
+
 // A write that asks for a document that exists doesn't create its collection.
 func TestARefusedWriteCreatesNoCollection(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
-	if a := n.do(t, "PUT", notes+"/docs/a", `{"content":"a"}`, "If-Match", "*"); a.status != 412 {
-		t.Errorf("%d %s", a.status, a.body)
-	}
-	n.want(t, 404, nil, "GET", notes, "")
+	atBothLevels(t, func(t *testing.T, n *node) {
+		if a := n.do(t, "PUT", notes+"/docs/a", `{"content":"a"}`, "If-Match", "*"); a.status != 412 {
+			t.Errorf("%d %s", a.status, a.body)
+		}
+		n.want(t, 404, nil, "GET", notes, "")
+	})
 }
 
 // With shards, each creation is a transaction in all of them, and concurrent ones abort each other.
 func TestTheLinesOfAnImportCreateTheirCollectionOnce(t *testing.T) {
 	const lines = 20
 	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+	n.upgrading = true
 	var lookups, creations atomic.Int32
 	lookedUp := make(chan struct{})
 	n.onView = func(context.Context, contract.Consistency) error {
@@ -111,57 +136,107 @@ func TestALaggingNodeGivesARecreatedCollectionTheDefaultEmbedder(t *testing.T) {
 		"by a batch":     {"POST", "/batch", `{"operations":[{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`},
 		"by a new owner": {"PUT", "/docs/a", `{"content":"a","owner":{"type":"user","id":"ana"}}`},
 	} {
-		t.Run(name, func(t *testing.T) {
-			n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
+		atBothLevels(t, func(t *testing.T, n *node) {
 			n.want(t, 201, nil, "PUT", notes, `{"embedder":"","ids":"per_owner"}`)
 			deletion := &command.Mutation_DeleteCollection{DeleteCollection: &command.DeleteCollection{}}
 			n.lagBehind(&command.Mutation{Op: deletion})
 			charged := 0
 			n.onWrite = func(w contract.Write) { charged += w.Operations }
 			if a := n.do(t, write.method, notes+write.path, write.body, "Idempotency-Key", "k"); a.status >= 300 {
-				t.Fatalf("%d %s", a.status, a.body)
+				t.Fatalf("%s: %d %s", name, a.status, a.body)
 			}
 			if charged != 1 {
-				t.Errorf("the rate limits count %d writes", charged)
+				t.Errorf("%s: the rate limits count %d writes", name, charged)
 			}
 			v := n.view()
 			defer v.Close()
 			if got, err := v.Collection("notes"); got == nil || got.Embedder != "e" || got.Dimension != 3 {
-				t.Errorf("the collection is %+v, %v", got, err)
+				t.Errorf("%s: the collection is %+v, %v", name, got, err)
 			}
 		})
 	}
 }
 
 func TestALaggingNodeAddsNoEmbedderToAnExistingCollection(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
-	n.lagBehind(&command.Mutation{Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}}})
-	var got wire.Collection
-	n.want(t, 200, &got, "PUT", notes, `{"metric":"dot"}`)
-	if got.Embedder != "" || got.Dimension != 0 || got.Metric != "dot" {
-		t.Errorf("the collection is %+v", got)
-	}
+	atBothLevels(t, func(t *testing.T, n *node) {
+		n.lagBehind(&command.Mutation{Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}}})
+		var got wire.Collection
+		n.want(t, 200, &got, "PUT", notes, `{"metric":"dot"}`)
+		if got.Embedder != "" || got.Dimension != 0 || got.Metric != "dot" {
+			t.Errorf("the collection is %+v", got)
+		}
+	})
 }
 
 func TestABatchThatReplacesItsCollectionIsProposedOnce(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
-	n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
-	proposals := 0
-	n.onWrite = func(contract.Write) { proposals++ }
-	n.want(t, 200, nil, "POST", notes+"/batch",
-		`{"operations":[{"op":"delete_collection"},{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`)
-	if proposals != 1 {
-		t.Errorf("%d proposals", proposals)
-	}
+	atBothLevels(t, func(t *testing.T, n *node) {
+		n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
+		proposals := 0
+		n.onWrite = func(contract.Write) { proposals++ }
+		n.want(t, 200, nil, "POST", notes+"/batch",
+			`{"operations":[{"op":"delete_collection"},{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`)
+		if proposals != 1 {
+			t.Errorf("%d proposals", proposals)
+		}
+		if got := n.embedder(t); got != "e" && !n.upgrading {
+			t.Errorf("the embedder is %q", got)
+		}
+	})
 }
 
 func TestABatchThatRecreatesItsCollectionGivesItTheDefaultEmbedder(t *testing.T) {
-	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = oneEmbedder{}, "e" })
-	n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
-	n.want(t, 200, nil, "POST", notes+"/batch", `{"operations":[{"op":"delete_collection"},{"op":"put_collection"}]}`)
-	v := n.view()
-	defer v.Close()
-	if got, err := v.Collection("notes"); got == nil || got.Embedder != "e" {
-		t.Errorf("the collection is %+v, %v", got, err)
+	atBothLevels(t, func(t *testing.T, n *node) {
+		n.want(t, 201, nil, "PUT", notes, `{"embedder":""}`)
+		n.want(t, 200, nil, "POST", notes+"/batch",
+			`{"operations":[{"op":"delete_collection"},{"op":"put_collection"}]}`)
+		v := n.view()
+		defer v.Close()
+		if got, err := v.Collection("notes"); got == nil || got.Embedder != "e" {
+			t.Errorf("the collection is %+v, %v", got, err)
+		}
+	})
+}
+
+func TestACollectionThatAnotherWriteCreatesFirstGetsNoEmbedder(t *testing.T) {
+	const ofB = `{"snippets":[{"content":"x","vector":[1,0,0],"model":"b","embedded_by":"embedder"}]}`
+	for path, body := range map[string]string{"": `{"analyzer":"german"}`, "/docs/d": ofB} {
+		n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = unlimitedModels{}, "a" })
+		n.lagBehind(&command.Mutation{Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{}}})
+		n.onView = nil // no read sees the other write
+		if a := n.do(t, "PUT", notes+path, body); a.status >= 300 {
+			t.Fatalf("%d %s", a.status, a.body)
+		}
+		if got := n.embedder(t); got != "" {
+			t.Errorf("after %s, the embedder is %q", body, got)
+		}
+		if path != "" && n.vectorOf(t) == "none" {
+			t.Error("the vector was dropped, although no embedder makes another one")
+		}
+	}
+}
+
+func TestARefilledCollectionTakesOnlyVectorsOfTheDefaultEmbedder(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = unlimitedModels{}, "a" })
+	n.want(t, 201, nil, "PUT", notes, `{"embedder":"b"}`)
+	for model, want := range map[string]string{"a": "embedder", "b": "none"} {
+		n.want(t, 200, nil, "POST", notes+"/batch",
+			`{"operations":[{"op":"delete_collection"},{"op":"put_doc","id":"d",`+
+				`"doc":{"snippets":[{"content":"x","vector":[1,0,0],"model":"`+model+`","embedded_by":"embedder"}]}}]}`)
+		if got := n.vectorOf(t); got != want {
+			t.Errorf("the vector of %s is %s, want %s", model, got, want)
+		}
+	}
+}
+
+func TestARetryAtANodeWithAnotherDefaultEmbedderIsReplayed(t *testing.T) {
+	first := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = unlimitedModels{}, "a" })
+	second := startNode(t, func(o *settings) { o.Embedders, o.DefaultEmbedder = unlimitedModels{}, "b" })
+	second.leads = first.backend
+	for _, n := range []*node{first, second} {
+		n.want(t, 201, nil, "PUT", notes+"/docs/a", `{"content":"a"}`, "Idempotency-Key", "k")
+	}
+	second.want(t, 200, nil, "PUT", notes, `{}`)
+	if got := first.embedder(t); got != "a" {
+		t.Errorf("the embedder is %q", got)
 	}
 }

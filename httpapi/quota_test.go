@@ -160,7 +160,7 @@ func TestTokenOfAnOwnerCreatesCollections(t *testing.T) {
 }
 
 func TestEveryWayToCreateACollectionGetsTheDefaultQuota(t *testing.T) {
-	for _, embedder := range []string{"", "a"} { // the default embedder takes a command of its own
+	for _, embedder := range []string{"", "a"} {
 		n := startNode(t, func(o *settings) {
 			o.RootToken, o.Embedders, o.DefaultEmbedder = rootToken, unlimitedModels{}, embedder
 		})

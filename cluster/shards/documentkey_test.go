@@ -33,7 +33,7 @@ func TestIDsPerOwnerSurviveAJoin(t *testing.T) {
 			second := startNodeWith(t, "b", func(n *node) {
 				n.bootstrap()
 				if createdEarly { // as by a change of another setting that reaches the shard before the copy
-					create := &command.Command_Mutation{Mutation: implicitCollection("c", 0)}
+					create := &command.Command_Mutation{Mutation: implicitCollection("c", 0, nil)}
 					_, err := n.apply(&command.Command{Op: create})
 					must(t, err)
 				}

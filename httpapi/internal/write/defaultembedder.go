@@ -2,50 +2,31 @@ package write
 
 import (
 	"context"
-	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
-	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// applyDefaultEmbedder sets the default embedder on a collection that the command is about to create, unless the
-// client sends vectors of its own or a dimension, and so makes the embeddings.
+// applyDefaultEmbedder adds the default embedder to the mutations that may create the collection, unless the client
+// makes the vectors itself. The state machine ignores it if the collection exists.
 func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error {
 	name := o.w.opts.DefaultEmbedder
 	if name == "" || o.ExistingCollection || o.ownVectors || o.w.hasClientVectors(p, name) {
 		return nil
 	}
-	mutations := p.command.Mutations()
-	if !slices.ContainsFunc(mutations, takesDefaultEmbedder) {
-		return nil
+	if o.w.node.Level() < command.DefaultEmbedderLevel {
+		return o.checkAndSetDefaultEmbedder(ctx, p)
 	}
-	if mutations[0].GetPutCollection().GetIdsPerOwner() && !takesDefaultEmbedder(mutations[0]) {
-		// The batch creates the collection itself, with ids per owner and its own choice of vectors. If createCollection
-		// came first, the collection would have global ids.
-		return nil
-	}
-	for i, m := range mutations {
-		put := m.GetPutCollection()
-		if put == nil || !takesDefaultEmbedder(m) {
-			continue
+	mayBeMissing := true
+	for _, m := range p.command.Mutations() {
+		if mayBeMissing && takesDefaultEmbedder(m) {
+			dimension := uint32(o.w.opts.Embedders.Dimensions(name))
+			m.DefaultEmbedder = &command.DefaultEmbedder{Name: name, Dimension: dimension}
 		}
-		if followsDeletion := i > 0 && mutations[i-1].GetDeleteCollection() != nil; !followsDeletion {
-			// The local state won't do: if it lacked a collection that exists, the put would change its embedder.
-			coll, err := o.w.collectionAt(ctx, p, contract.Consistency{Level: contract.Linearizable})
-			if err != nil || coll != nil {
-				return err
-			}
-		}
-		o.w.setDefaultEmbedder(put)
-		return nil
+		puts := m.GetPutDocument() != nil || m.GetPutCollection() != nil
+		mayBeMissing = mayBeMissing && !puts || m.GetDeleteCollection() != nil
 	}
-	// The local state may still have a collection that was deleted. The state machine then answers COLLECTION_GONE.
-	p.command.AssumeCollection(true)
-	if coll, err := o.w.localCollection(ctx, p); err != nil || coll != nil {
-		return err
-	}
-	return o.createCollection(ctx, p, contract.Consistency{Level: contract.Local})
+	return nil
 }
 
 func (w *Writer) setDefaultEmbedder(put *command.PutCollection) {
@@ -67,8 +48,8 @@ func takesDefaultEmbedder(m *command.Mutation) bool {
 	return put.Embedder == nil && put.Dimension == nil
 }
 
-// createCollection creates the collection of a proposal with the default embedder, unless it exists in state. The put
-// of a document would create it without an embedder. If another write creates it first, that write's choice stands.
+// createCollection creates the collection of a proposal with the default embedder, unless it exists in state. If
+// another write creates it first, that write's choice stands.
 //
 // A node does that for one write per collection at a time. With shards, each creation is a transaction in all of them,
 // and those of an import's first lines would conflict with each other until their deadlines.
@@ -103,9 +84,4 @@ func (o *Operation) createCollection(ctx context.Context, p *Proposal, state con
 	op := &command.Command_Mutation{Mutation: first}
 	_, err = o.w.node.ProposeFor(ctx, o.origin(0), &command.Command{Scope: p.command.GetScope(), Op: op})
 	return err
-}
-
-// localCollection returns the collection of a proposal in this node's state, which may lag, or nil.
-func (w *Writer) localCollection(ctx context.Context, p *Proposal) (*snippet.Collection, error) {
-	return w.collectionAt(ctx, p, contract.Consistency{Level: contract.Local})
 }

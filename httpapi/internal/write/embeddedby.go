@@ -138,8 +138,7 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 			continue
 		}
 		if states == nil {
-			// Nothing checks the model later, so a state that lacks a change of the embedder won't do.
-			now, err := query.CollectionAt(ctx, o.w.node, p.collection, contract.Linearizable)
+			now, err := o.settledCollection(ctx, p)
 			if err != nil {
 				return err
 			}
@@ -177,6 +176,23 @@ func (o *Operation) resolveProvenance(ctx context.Context, p *Proposal) error {
 		}
 	}
 	return nil
+}
+
+// settledCollection returns the collection by which an embedder's vectors are kept or dropped, or nil. Nothing checks
+// that decision later, so a state that lacks a change of the embedder won't do. For the same reason, a collection that
+// a document would create is created first: another write might create it without the embedder, and no vector would
+// replace a dropped one.
+func (o *Operation) settledCollection(ctx context.Context, p *Proposal) (*snippet.Collection, error) {
+	newest := contract.Consistency{Level: contract.Linearizable}
+	coll, err := o.w.collectionAt(ctx, p, newest)
+	first := p.command.Mutations()[0]
+	if err != nil || coll != nil || first.GetPutDocument() == nil || first.GetDefaultEmbedder() == nil {
+		return coll, err
+	}
+	if err := o.createCollection(ctx, p, newest); err != nil {
+		return nil, err
+	}
+	return o.w.collectionAt(ctx, p, newest)
 }
 
 // findTitles sets the title of the vectors that have an embedded_from. Only a put brings a title along. The further
@@ -247,10 +263,16 @@ func collectionStates(now *snippet.Collection, c *command.Command) []snippet.Col
 		coll = *now
 	}
 	states := []snippet.Collection{coll}
+	missing := now == nil
 	for _, m := range c.Mutations() {
+		if missing && m.GetDefaultEmbedder() != nil {
+			coll.Embedder = m.GetDefaultEmbedder().GetName()
+			states[len(states)-1] = coll
+		}
 		switch put := m.GetPutCollection(); {
 		case m.GetDeleteCollection() != nil:
 			coll = snippet.Collection{}
+			missing = true
 		case put == nil:
 			continue // a mutation of documents adds no state, as it adds nothing to vectors.changes
 		case put.Embedder != nil:
