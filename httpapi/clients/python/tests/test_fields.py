@@ -40,6 +40,21 @@ def test_released_results_load() -> None:
     assert pickle.loads(pickle.dumps(results)) == results  # noqa: S301
 
 
+# A Fact and a Document, as pickled by version 0.1.0.
+OLDER_RESULTS = """
+eNpNT8FKw0AQbUuDaVVELVT/oB4saY+exUtgT56EUjbZqbvQbMLuptZDQQ8Kwtwcj/6rk1TBZWDm7bx5M+8l+vrudtq3oAkee2sqlU2XK5kHT9i/40yfNEkH
+4mpBePTXVzJIwliAedRZ6RoK9i1sA6XdtCcCvZIM9MZJ7LjVM4qwu2LB0HD0KUbBhDWQwLiAIFs5gVH5ZME1hbEKtly0B1UQlnlZ28Afw9yBDKCWskV1pf4h
+2FbGgd+jgYM1bKTNmy3DQoZcM5EPEXjooFrLnGH23GrWzoEN+2bs5eZXsX6nTEcY35Z5XTCBbe5Ij3E0T+bJdTLjuE+SmzYeyP/Z1SfYszNij2zW04L9Sn2G
+HdLnPD4SeLCBPJTON9ugyEApUPSBsYON8aa0lHb0WOgLoS/bG2D6A75Pn8o=
+"""
+
+
+def test_older_results_load_whole() -> None:
+    fact, doc = pickle.loads(zlib.decompress(b64decode(OLDER_RESULTS)))  # noqa: S301
+    assert (fact.page, fact.after, fact.line) == (9, [snipdb.Neighbor("next", 1, 2)], None)
+    assert doc.original_times == {"created_at": "2020-01-01T00:00:00Z"}
+
+
 @pytest.mark.parametrize("cls", RESULTS)
 def test_a_result_has_only_fields(cls: Any) -> None:
     values = {field.name: field.name for field in fields(cls)}

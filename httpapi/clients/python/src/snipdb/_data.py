@@ -37,8 +37,23 @@ class ForcedOwner(Owner):
         return repr(Owner(*self))
 
 
+class _LoadsTimes(Result):
+    """Loads the pickles of version 0.1.0, which pass original_times to __new__.
+
+    This is a base class, because a __new__ in Document would hide the constructor's signature.
+    """
+
+    __slots__ = ()
+
+    def __new__(cls, times: object = None, /, *_args: object, **_named: object) -> Self:
+        doc = super().__new__(cls)
+        if isinstance(times, dict):  # an ordinary call passes the id here
+            object.__setattr__(doc, "original_times", times)
+        return doc
+
+
 @dataclass(slots=True)
-class Document(Result):
+class Document(_LoadsTimes):
     id: str
     texts: list[str] = field(default_factory=list)
     """Each is searched, and has a vector, on its own."""
