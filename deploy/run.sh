@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# `make run`: starts three nodes on this machine, loads the documentation of Go's
-# standard library into them, and runs until Ctrl-C.
+# `make run`: starts three nodes on this machine, loads the documentation of a few Go
+# packages into them, and runs until Ctrl-C.
 #
 #   deploy/run.sh [DIR]
 #
@@ -19,12 +19,13 @@ unset SNIPCTL_TOKEN SNIPCTL_TOKEN_FILE # new nodes would refuse a token of earli
 
 readonly nodes=(n1 n2 n3)
 readonly collection=godoc
+# The sample is small enough for two cores to embed it in seconds, so that the user's own texts never wait behind it.
+readonly packages=(bufio sort sync net/url encoding/xml)
 readonly bin=${BIN:-bin}
 base="" # the first HTTP port
 pids=()
 dir=""
 stopping=""
-needs_token="" # the user has created one in an earlier run
 model=""    # the embedding model, if the nodes have one
 reranker="" # likewise
 
@@ -142,9 +143,7 @@ pull_models() {
   fi
 }
 
-# import_godoc imports the most useful packages first, because snippets are embedded
-# in the order they arrive. It leaves out those for compilers and debuggers: queries
-# about files and lines would find them before all others.
+# import_godoc imports the sample.
 import_godoc() {
   local source package
   source=$(go env GOROOT)/src
@@ -154,10 +153,7 @@ import_godoc() {
   if [ -n "$model" ]; then
     snipctl collection update "$collection" --embedder local >/dev/null || return
   fi
-  for package in bufio io os strings $(ls "$source"); do
-    case $package in
-      cmd | debug | go | internal | testdata | vendor | *.*) continue ;;
-    esac
+  for package in "${packages[@]}"; do
     snipctl import "$collection" --quiet --godoc "$source/$package" >/dev/null || return
   done
 }
@@ -180,39 +176,12 @@ use_model() {
   echo "$model" >"$dir/model"
 }
 
-# embedded prints how many snippets have a vector, how many there are, how many get one each second, and how many
-# wait for one. A collection that was deleted has none. It prints nothing if no node answers.
-embedded() {
-  local shown status=0
-  shown=$(snipctl collection get "$collection" 2>/dev/null) || status=$?
-  if [ "$status" -eq 3 ]; then echo 0 0 0 0; fi
-  awk '
-    $1 == "embedded" { done = $2 }
-    $1 == "snippets" { all = $2 }
-    $1 == "vectors/s" { speed = $2 }
-    $1 == "pending" { waiting = $2 }
-    $1 == "refused" { refused = $2 }
-    END { if (all != "") print done, all, speed + 0, waiting - refused }' <<<"$shown"
-}
-
-# ask searches by words and meaning once the first packages are embedded.
+# ask searches by words and meaning.
 ask() {
-  local query='read a file line by line' i count=0 all=0 speed waiting
-  for ((i = 0; i < 60; i++)); do
-    if read -r count all speed waiting < <(embedded) && [ "$count" -ge 900 ]; then break; fi
-    sleep 1
-  done
-  say "Searching by meaning${reranker:+, with --rerank}: $query ($count of $all snippets are embedded so far)"
+  local query='read a file line by line'
+  say "Searching by meaning${reranker:+, with --rerank}: $query"
   snipctl search "$collection" "$query" ${reranker:+--rerank} --group-by document --limit 5 2>/dev/null ||
     fail "the search failed"
-}
-
-# show_progress says how far the embedder is. It fails until no snippet waits for it.
-show_progress() {
-  local count all speed waiting
-  read -r count all speed waiting < <(embedded) || return 1
-  if [ "$all" -gt 0 ]; then printf '\r  %d of %d snippets embedded, %.0f per second ' "$count" "$all" "$speed"; fi
-  [ "$waiting" -le 0 ]
 }
 
 # start_node starts the node with the given number, in a process group of its own.
@@ -229,14 +198,9 @@ start_node() {
   echo "  ${nodes[$i]}  pid $!  API http://$(http_addr "$i")  Raft $(raft_addr "$i")  log $dir/${nodes[$i]}.log"
 }
 
-# keep_running restarts nodes that exit, as a service manager would, and shows the
-# progress of the embedder.
+# keep_running restarts nodes that exit, as a service manager would.
 keep_running() {
-  local i embedding=""
-  if [ -n "$model" ] && [ -z "$needs_token" ] && [ -t 1 ]; then
-    say "The model embeds the other packages now. Until it is done, searches by meaning do not find all of them."
-    embedding=yes
-  fi
+  local i
   while true; do
     for i in "${!pids[@]}"; do
       if ! kill -0 "${pids[$i]}" 2>/dev/null; then
@@ -245,10 +209,6 @@ keep_running() {
         start_node "$i"
       fi
     done
-    if [ -n "$embedding" ] && show_progress; then
-      embedding=""
-      say "No snippet waits for the model."
-    fi
     sleep 1
   done
 }
@@ -297,7 +257,7 @@ Try this in another terminal, or follow deploy/manual/QUICKSTART.md:
 
   export SNIPCTL_ENDPOINTS=$(endpoints)
   $bin/snipctl status
-  $bin/snipctl doc get $collection net/http
+  $bin/snipctl doc get $collection bufio
 
   # write through a follower, read from the leader
   curl -X PUT http://$follower/v1/collections/notes/docs/hello -H 'Content-Type: application/json' \\
@@ -316,7 +276,7 @@ demonstrate() {
   # The linearizable read waits until the node is up to date, so the local one finds
   # the data, too.
   for i in "${!nodes[@]}"; do
-    read_back "${nodes[$i]}" "$(http_addr "$i")" net/http linearizable
+    read_back "${nodes[$i]}" "$(http_addr "$i")" bufio linearizable
     read_back "${nodes[$i]}" "$(http_addr "$i")" sort local
   done
 
@@ -328,7 +288,7 @@ demonstrate() {
 
 # has_samples fails if the user has deleted the documents that demonstrate reads.
 has_samples() {
-  snipctl doc get "$collection" net/http >/dev/null 2>&1 && snipctl doc get "$collection" sort >/dev/null 2>&1
+  snipctl doc get "$collection" bufio >/dev/null 2>&1 && snipctl doc get "$collection" sort >/dev/null 2>&1
 }
 
 # load_and_show imports the sample data unless an earlier run has, and shows the cluster at work.
@@ -338,10 +298,14 @@ load_and_show() {
     if [ -n "$model" ]; then use_model || fail "could not set the embedder"; fi
     if has_samples; then demonstrate; fi
   else
-    say "Importing the documentation of Go's standard library: one document per package"
+    say "Importing the documentation of a few Go packages: one document per package"
     import_godoc || fail "the import failed"
     touch "$dir/imported"
     echo "$model" >"$dir/model"
+    if [ -n "$model" ]; then
+      say "Waiting for the model to embed the sample"
+      snipctl wait "$collection" --timeout 10m >/dev/null || fail "the sample was not embedded"
+    fi
     demonstrate
     if [ -n "$model" ]; then ask; fi
   fi
@@ -369,7 +333,6 @@ main() {
   elif [[ $waited == *"needs a token"* ]]; then
     check_nodes
     say "The nodes run with the data of an earlier run. They need a token, as before."
-    needs_token=yes
   else
     echo "$waited" >&2
     check_nodes
@@ -377,10 +340,7 @@ main() {
   fi
   examples "$(http_addr 0)" "$(http_addr 1)"
 
-  if [ -n "${RUN_ONCE:-}" ]; then
-    if [ -n "$model" ] && [ -z "$needs_token" ]; then show_progress || true; fi
-    return
-  fi
+  if [ -n "${RUN_ONCE:-}" ]; then return; fi
   say "Ctrl-C stops the three nodes."
   keep_running
 }

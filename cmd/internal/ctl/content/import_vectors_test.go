@@ -51,7 +51,7 @@ func TestImportInAScriptSaysWhatIsNotEmbedded(t *testing.T) {
 	}
 }
 
-// make run imports some fifty folders.
+// make run imports several folders.
 func TestAQuietImportDoesNotReportTheBacklog(t *testing.T) {
 	node, _ := embeddingNode(t, 4)
 	if got := snipctl(t, node, oneDocument, "import", "c", "-", "--quiet"); got.Code != cli.ExitOK || got.ErrOut != "" {

@@ -185,7 +185,7 @@ func TestMakeRunTwice(t *testing.T) {
 	port := freeBasePort(t)
 	model := newModelServerAt(t, fmt.Sprintf("127.0.0.1:%d", port+89)).forMakeRun()
 	for run, want := range [][]string{
-		{"Importing the documentation", "Searching by meaning", "snippets embedded"},
+		{"Importing the documentation", "Searching by meaning", "Waiting for the model"},
 		{"is there already"},
 	} {
 		cmd := exec.Command("../../../../deploy/run.sh", folder)

@@ -164,30 +164,3 @@ func TestMakeRunGoesOnWithoutAModel(t *testing.T) {
 		}
 	}
 }
-
-// The progress of the embedder ends when nothing waits for it: also if texts were refused, or the collection is gone.
-func TestMakeRunEndsTheProgress(t *testing.T) {
-	const script = `set -euo pipefail
-collection=c
-eval "$(sed -n '/^embedded() {/,/^}/p; /^show_progress() {/,/^}/p' deploy/run.sh)"
-snipctl() { printf '%b' "$SHOWN"; return "$STATUS"; }
-show_progress`
-	for _, test := range []struct {
-		name, shown string
-		status      int
-		ends        bool
-	}{
-		{"some wait", `snippets 10\nembedded 4\npending 6\n`, 0, false},
-		{"all have a vector", `snippets 10\nembedded 10\npending 0\n`, 0, true},
-		{"the model refuses the others", `snippets 10\nembedded 8\npending 2\nrefused 2 texts, which get no vector\n`, 0, true},
-		{"no embedder anymore", `snippets 10\nembedded 4\n`, 0, true},
-		{"the collection was deleted", "", 3, true},
-		{"no node answers", "", 5, false},
-	} {
-		cmd := exec.Command("bash", "-c", script)
-		cmd.Env = append(os.Environ(), "SHOWN="+test.shown, fmt.Sprintf("STATUS=%d", test.status))
-		if out, err := cmd.CombinedOutput(); (err == nil) != test.ends {
-			t.Errorf("%s: %v, %s", test.name, err, out)
-		}
-	}
-}
