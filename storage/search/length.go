@@ -32,6 +32,25 @@ func (r ranked) LongTurnWords(hit rank.Scored) (int, error) {
 	return words, nil
 }
 
+// Genre implements rank.Source. Like LongTurnWords, it depends only on the hit's document.
+func (r ranked) Genre(hit rank.Scored) (rank.Genre, error) {
+	content, err := r.x.content(hit.Number)
+	if err != nil || !language.IsTurn(content) {
+		return rank.Prose, err
+	}
+	if _, sure := language.LikelyTurn(content); sure {
+		return rank.Turn, nil
+	}
+	d, err := r.x.documentOf(hit)
+	if err != nil {
+		return rank.Prose, err
+	}
+	if isConversation, err := r.x.isConversation(d); err != nil || !isConversation {
+		return rank.Prose, err
+	}
+	return rank.Turn, nil
+}
+
 // isConversation reports whether a document begins like a conversation with a snippet for each turn.
 func (x *searcher) isConversation(d *foundDocument) (bool, error) {
 	if d.SnippetCount == 1 {

@@ -229,8 +229,16 @@ func (x *searcher) candidates(hits []rank.Scored) ([]rank.Candidate, error) {
 			}
 			candidate.Traits |= traits
 		}
+		mayRankAsTurn := x.understanding.RanksTurns() && i < rank.TurnDepth
+		if mayRankAsTurn {
+			candidate.Genre, err = ranked{x}.Genre(hit)
+			if err != nil {
+				return nil, err
+			}
+		}
 		// This condition must match Ranking.weighsLengths in package rank.
-		if x.q.Understand && x.q.Mode == snippet.Hybrid && x.q.Fusion == snippet.Relative {
+		weighsLengths := x.q.Understand && x.q.Mode == snippet.Hybrid && x.q.Fusion == snippet.Relative
+		if weighsLengths || mayRankAsTurn {
 			if candidate.LongTurnWords, err = (ranked{x}).LongTurnWords(hit); err != nil {
 				return nil, err
 			}

@@ -7,7 +7,7 @@ import (
 )
 
 // A snippet often depends on those around it: the reply "Yes, last May!" has none of the words of the question that it
-// answers. So in a hybrid search, a hit gains a share of the scores of its neighbours in the document.
+// answers. So a hit gains a share of the scores of its neighbours in the document.
 const (
 	// contextWeight is that share, and contextReach the number of neighbours on each side.
 	contextWeight = 0.2
@@ -37,12 +37,34 @@ type Place struct {
 // addContext adds to the scores of sorted hits those of their neighbours, boosts the sections that the query names,
 // scales the scores so that the best is 1, and sorts the hits again.
 func (r *Ranking) addContext(hits []Scored) error {
-	sources := above(hits, contextSources)
-	targets := above(hits, contextTargets)
-	if r.Understanding.hasSpeaker {
-		targets = above(hits, speakerTargets)
+	targets := r.contextTargets(hits)
+	err := r.gainFromNeighbors(hits, func(i int, place Place, score float64) {
+		r.boost(&hits[i], snippet.BoostNeighbors, score)
+		if place.BeginsNamedSection {
+			r.boost(&hits[i], snippet.BoostHeading, score*sectionBoost)
+		}
+	})
+	if err != nil {
+		return err
 	}
-	places, err := r.Places(hits[:targets], sources)
+	r.scaleToOne(hits)
+	sortHits(hits[:targets]) // the remaining hits already had lower scores
+	return nil
+}
+
+// contextTargets returns how many of sorted hits may gain.
+func (r *Ranking) contextTargets(hits []Scored) int {
+	if r.Understanding.hasSpeaker {
+		return above(hits, speakerTargets)
+	}
+	return above(hits, contextTargets)
+}
+
+// gainFromNeighbors calls gain, in order, for each of sorted hits that is in the document of one of the best. score is
+// the hit's own plus its share of its neighbours' scores.
+func (r *Ranking) gainFromNeighbors(hits []Scored, gain func(i int, place Place, score float64)) error {
+	sources := above(hits, contextSources)
+	places, err := r.Places(hits[:r.contextTargets(hits)], sources)
 	if err != nil || len(places) == 0 {
 		return err
 	}
@@ -81,13 +103,8 @@ func (r *Ranking) addContext(hits []Scored) error {
 				score += float64((replyWeight - contextWeight) * before)
 			}
 		}
-		r.boost(&hits[i], snippet.BoostNeighbors, score)
-		if place.BeginsNamedSection {
-			r.boost(&hits[i], snippet.BoostHeading, score*sectionBoost)
-		}
+		gain(i, place, score)
 	}
-	r.scaleToOne(hits)
-	sortHits(hits[:targets]) // the remaining hits already had lower scores
 	return nil
 }
 

@@ -92,8 +92,10 @@ type Candidate struct {
 	// Kind is set only if Understanding.SparesOrdinary says so.
 	Kind Kind
 	// LongTurnWords is the snippet's number of words if the snippet is a single, long turn of a conversation, and
-	// otherwise 0. It is set only for a hybrid search with Understand and the relative fusion.
+	// otherwise 0. It is set for a hybrid search with Understand and the relative fusion, and wherever Genre is.
 	LongTurnWords int
+	// Genre is set only for the first TurnDepth candidates, if Understanding.RanksTurns says so.
+	Genre Genre
 	// Hit is the hit in full. If it is nil, Shard.Fetch returns it.
 	Hit *snippet.Hit
 }
@@ -126,6 +128,7 @@ type coordinator struct {
 	hits     map[uint64]*Candidate // of these and all earlier lists, by global number
 	missed   bool                  // a list within a period wasn't exact
 
+	ranksTurns  bool // Understanding.RanksTurns
 	corrections []snippet.Correction
 }
 
@@ -139,6 +142,7 @@ func (c *coordinator) search(metric snippet.Metric) (*snippet.SearchResult, erro
 	}
 	u, q := Understand(c.q, c.totals.Clues, c.totals.Snippets)
 	c.q = q
+	c.ranksTurns = u.ranksTurns
 	if q.OnlyUnderstand {
 		return &snippet.SearchResult{Understood: u.Understood}, nil
 	}
@@ -256,6 +260,9 @@ func (c *coordinator) list(want int) error {
 				near = limits[i]
 			}
 			list, err := shard.List(c.ctx, &c.totals, match, near, c.created)
+			if err == nil && c.ranksTurns {
+				err = c.judgeTurns(shard, list.Match)
+			}
 			if err != nil {
 				return err
 			}
@@ -515,6 +522,8 @@ func (c *coordinator) Relevance(hit Scored) (float64, error) {
 
 func (c *coordinator) Kind(hit Scored) (Kind, error) { return c.hits[hit.Number].Kind, nil }
 
+func (c *coordinator) Genre(hit Scored) (Genre, error) { return c.hits[hit.Number].Genre, nil }
+
 func (c *coordinator) traits(hit Scored) (Traits, error) { return c.hits[hit.Number].Traits, nil }
 
 func (c *coordinator) LongTurnWords(hit Scored) (int, error) {
@@ -531,7 +540,7 @@ func (c *coordinator) Newest() (*int64, error) { return c.totals.NewestMs, nil }
 func (c *coordinator) Within(created snippet.Period, want int) (hits []Scored, all bool, err error) {
 	// A second coordinator asks the same open searches, so that its lists don't replace those of c.
 	inPeriod := &coordinator{ctx: c.ctx, q: c.q, shards: c.shards, totals: c.totals, created: created,
-		hits: map[uint64]*Candidate{}}
+		hits: map[uint64]*Candidate{}, ranksTurns: c.ranksTurns}
 	if hits, all, err = BothSides(inPeriod, c.q.Mode, want); err != nil {
 		return nil, false, err
 	}

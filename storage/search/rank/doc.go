@@ -73,6 +73,8 @@
 //
 //	score ·= 100 / its number of words, but at least 1/4 and at most 1
 //
+// A search by text applies Context, without headings, and Length before Time, and only to turns (turns.go).
+//
 // Finally, if the search asks for these steps, the ranking drops hits below the minimum relevance, keeps one hit per
 // document, and reorders by maximal marginal relevance. If too few hits are left, another round follows with ten times
 // as many hits of each side (ranking.go).
@@ -90,6 +92,7 @@
 //	facts.go        the fact about the speaker that comes before the speaker's turns
 //	statements.go   statements by other speakers, which are demoted less
 //	length.go       demoting long turns
+//	turns.go        neighbours and long turns in a search by text
 //	explain.go      the record of these steps for Search.Explain; a step changes a score only through it
 //	relevance.go    relevance, and the limit on it
 //	distributed.go  the coordinator of several shards, which is a Source; typos.go corrects its query

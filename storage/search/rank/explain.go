@@ -68,8 +68,7 @@ func (r *Ranking) evidence(best []Scored) map[uint64]snippet.Evidence {
 	return all
 }
 
-// explainScale records that a hit's score was put on another scale, which is no boost. In a search with one side, that
-// precedes all boosts.
+// explainScale records that a hit's score was put on another scale, which is no boost.
 func (r *Ranking) explainScale(number uint64, before, after float64) {
 	if !r.Search.Explain {
 		return
@@ -80,7 +79,7 @@ func (r *Ranking) explainScale(number uint64, before, after float64) {
 		r.explained[number] = e
 	}
 	switch {
-	case r.Search.Mode == snippet.ByText:
+	case r.Search.Mode == snippet.ByText && len(e.Boosts) == 0:
 		e.Text.Points = after
 	case r.Search.Mode == snippet.ByVector:
 		e.Vector.Points = after

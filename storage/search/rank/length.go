@@ -24,11 +24,14 @@ func (r *Ranking) lengthWeight(hit Scored) (float64, error) {
 	if err != nil || words == 0 {
 		return 1, err
 	}
-	return max(shortTurnWords/float64(words), minLengthWeight), nil
+	return weightOfLength(words), nil
 }
 
-// weighsLengths reports whether the search lowers the scores of long turns. Package search repeats this condition to
-// decide whether a shard sends Candidate.LongTurnWords.
+// weightOfLength returns the factor for a long turn with that many words.
+func weightOfLength(words int) float64 { return max(shortTurnWords/float64(words), minLengthWeight) }
+
+// weighsLengths reports whether a hybrid search lowers the scores of long turns. Package search repeats this condition
+// to decide whether a shard sends Candidate.LongTurnWords.
 func (r *Ranking) weighsLengths() bool { return r.Search.Understand && r.fusesRelative() }
 
 // preferShortTurns lowers the scores of the long turns among sorted hits. If a score has changed, it scales the scores

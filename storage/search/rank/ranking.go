@@ -26,6 +26,10 @@ type Source interface {
 	// Places returns the places of hits. It may leave out, as a zero Place, a hit that is in none of the documents of
 	// the first few hits, or that is the only hit in its document. It may return nil if that leaves none.
 	Places(hits []Scored, few int) ([]Place, error)
+	// LongTurnWords returns Candidate.LongTurnWords of a hit.
+	LongTurnWords(hit Scored) (int, error)
+	// Genre returns the genre of a hit. It is only called if Understanding.RanksTurns says so.
+	Genre(hit Scored) (Genre, error)
 
 	// Relevance returns the relevance of a hit. It is only called for a search with MinRelevance, or if
 	// Understanding.NeedsRelevance says so.
@@ -39,8 +43,6 @@ type Source interface {
 	Written(hit Scored) (int64, error)
 	// Kind returns the kind of a hit. It is only called if Understanding.SparesOrdinary says so.
 	Kind(hit Scored) (Kind, error)
-	// LongTurnWords returns Candidate.LongTurnWords of a hit.
-	LongTurnWords(hit Scored) (int, error)
 	// Within returns the hits of Near and of Match, as far as the mode uses them, among the documents that were created
 	// in a period, or with RecencyMs renewed in it, in that order. all is true if both lists have all such hits.
 	Within(created snippet.Period, want int) (hits []Scored, all bool, err error)
@@ -120,11 +122,18 @@ func (r *Ranking) find(want int) (hits []Scored, all bool, err error) {
 	case r.Search.MinRelevance > 0:
 		return r.relevantOfOneSide(want)
 	}
-	return r.oneSide(want)
+	hits, all, err = r.oneSide(want)
+	if err != nil {
+		return nil, false, err
+	}
+	return hits, all, r.rankTurns(hits)
 }
 
-// oneSide returns the best want hits of a search that isn't hybrid.
+// oneSide returns the best want hits of a search that isn't hybrid, and at least as many as rankTurns needs.
 func (r *Ranking) oneSide(want int) (hits []Scored, all bool, err error) {
+	if r.Understanding.ranksTurns {
+		want = max(want, TurnDepth)
+	}
 	if r.Search.Mode == snippet.ByText {
 		hits, all, err = r.Match(want, nil)
 		r.explainSides(hits, Side{Best: hits}, Side{})
@@ -149,6 +158,9 @@ func (r *Ranking) relevantOfOneSide(want int) (hits []Scored, all bool, err erro
 			return nil, false, err
 		}
 		last, err := r.exhausted(list, complete)
+		if err == nil {
+			err = r.rankTurns(list)
+		}
 		if err != nil {
 			return nil, false, err
 		}
@@ -231,6 +243,9 @@ func (r *Ranking) round(depth int) (c round, err error) {
 		}
 		if err == nil {
 			c.statements, err = r.findStatements(c.hits)
+		}
+		if err == nil {
+			err = r.rankTurns(c.hits)
 		}
 		return c, err
 	}

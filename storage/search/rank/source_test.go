@@ -89,6 +89,13 @@ func (s fakeSource) Relevance(hit Scored) (float64, error) {
 
 func (s fakeSource) Kind(Scored) (Kind, error) { return Memory, nil }
 
+func (s fakeSource) Genre(hit Scored) (Genre, error) {
+	if language.IsTurn(s[hit.Number].content) {
+		return Turn, nil
+	}
+	return Prose, nil
+}
+
 func (s fakeSource) LongTurnWords(hit Scored) (int, error) {
 	words, _ := language.LongTurn([]byte(s[hit.Number].content))
 	return words, nil

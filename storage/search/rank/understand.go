@@ -37,7 +37,12 @@ type CreatedIn func(snippet.Period) (firstMs, lastMs *int64, err error)
 // FindClues returns the clues for a search. docFreq counts the searched snippets that have a term. FindClues calls
 // docFreq and created only if the query's text may need them.
 func FindClues(q *snippet.Search, docFreq func(term string) (int, error), created CreatedIn) (c Clues, err error) {
-	if !q.Understand || len(q.Text) > maxUnderstoodBytes {
+	isLong := len(q.Text) > maxUnderstoodBytes
+	if isLong && mayRankTurns(q) { // that needs only the number of turns
+		c.Turns, err = language.CountTurns("", docFreq)
+		return c, err
+	}
+	if !q.Understand || isLong {
 		return c, nil
 	}
 	if c.Turns, err = language.CountTurns(Wanted(q, q.Text), docFreq); err != nil {
@@ -142,6 +147,8 @@ type Understanding struct {
 	isAside bool
 	// twoVectors is snippet.Search.HasTwoVectors.
 	twoVectors bool
+	// ranksTurns is the result of RanksTurns.
+	ranksTurns bool
 }
 
 // Understand returns what the text of a search names, and the search to run: q, or a copy that has the period as
@@ -150,6 +157,7 @@ func Understand(q *snippet.Search, c Clues, snippets int64) (Understanding, *sni
 	u := Understanding{Wanted: Wanted(q, q.Text), twoVectors: q.HasTwoVectors()}
 	u.question = language.Parse(u.Wanted, c.Turns, snippets)
 	u.hasSpeaker = u.question.Preferred != ""
+	u.ranksTurns = mayRankTurns(q) && snippetsPerTurn*int64(c.Turns[language.AnyTurn]) >= max(snippets, 1)
 	u.Speakers = u.question.Speakers
 	u.WithoutNames = u.question.WithoutNames
 	u.OnlyTurns = u.WithoutNames != "" && int64(c.Turns[language.AnyTurn]) == snippets

@@ -1513,7 +1513,9 @@ type CandidateList struct {
 	Traits []byte `protobuf:"bytes,15,opt,name=traits,proto3" json:"traits,omitempty"`
 	// The same holds for each candidate's rank.Kind. If a node sends none, a date in the query boosts all its candidates
 	// as much as turns.
-	Kinds         []byte `protobuf:"bytes,22,opt,name=kinds,proto3" json:"kinds,omitempty"`
+	Kinds []byte `protobuf:"bytes,22,opt,name=kinds,proto3" json:"kinds,omitempty"`
+	// The same holds for each candidate's rank.Genre. If a node sends none, the coordinator fetches the texts to judge them.
+	Genres        []byte `protobuf:"bytes,23,opt,name=genres,proto3" json:"genres,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1649,6 +1651,13 @@ func (x *CandidateList) GetTraits() []byte {
 func (x *CandidateList) GetKinds() []byte {
 	if x != nil {
 		return x.Kinds
+	}
+	return nil
+}
+
+func (x *CandidateList) GetGenres() []byte {
+	if x != nil {
+		return x.Genres
 	}
 	return nil
 }
@@ -2352,7 +2361,7 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"\awarning\x18\b \x01(\fR\awarning\x12\x1a\n" +
 	"\boutdated\x18\t \x01(\bR\boutdated\x125\n" +
 	"\x05whole\x18\n" +
-	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\xc5\x03\n" +
+	" \x01(\v2\x1f.snipdb.search.v1.CandidateListR\x05whole\"\xdd\x03\n" +
 	"\rCandidateList\x12\x18\n" +
 	"\anumbers\x18\x01 \x03(\x04R\anumbers\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x18\n" +
@@ -2374,7 +2383,8 @@ const file_cluster_shards_internal_searchpb_search_proto_rawDesc = "" +
 	"written_ms\x18\x14 \x03(\x03R\twrittenMs\x12&\n" +
 	"\x0flong_turn_words\x18\x15 \x03(\x03R\rlongTurnWords\x12\x16\n" +
 	"\x06traits\x18\x0f \x01(\fR\x06traits\x12\x14\n" +
-	"\x05kinds\x18\x16 \x01(\fR\x05kinds\"\xfa\a\n" +
+	"\x05kinds\x18\x16 \x01(\fR\x05kinds\x12\x16\n" +
+	"\x06genres\x18\x17 \x01(\fR\x06genres\"\xfa\a\n" +
 	"\x03Hit\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1d\n" +
 	"\n" +

@@ -360,6 +360,8 @@ func TestCandidatesWithAShortColumnAreRefused(t *testing.T) {
 		switch columns.Get(i).Name() { // these may be absent, but have no other length than the others
 		case "traits":
 			m.Candidates.Near.Traits = make([]byte, len(m.Candidates.Near.Present)+1)
+		case "genres":
+			m.Candidates.Near.Genres = make([]byte, len(m.Candidates.Near.Present)+1)
 		case "kinds":
 			m.Candidates.Near.Kinds = make([]byte, len(m.Candidates.Near.Present)+1)
 		}

@@ -11,6 +11,13 @@ func IsTurn(content string) bool {
 	return ok
 }
 
+// LikelyTurn judges by a snippet's own text whether it is part of a conversation. That is likely if it has a label and
+// sounds like speech, and sure if the label is a role in a chat.
+func LikelyTurn(content string) (likely, sure bool) {
+	turn, ok := speaker.Cut(content)
+	return ok && !turn.IsQA() && turn.Spoken(), ok && turn.HasChatRole()
+}
+
 // TurnTerms returns the extra index terms of a snippet, or nil if it isn't a turn. Changing these terms requires a new
 // text.Version.
 func TurnTerms(content string) []string { return speaker.Terms(content) }

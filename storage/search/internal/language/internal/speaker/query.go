@@ -29,7 +29,7 @@ func Count(query string, docFreq func(term string) (int, error)) (map[string]int
 
 // count implements Count for a list of candidates. turns is the document frequency of AnyTurn.
 func count(list []candidate, turns int, docFreq func(term string) (int, error)) (_ map[string]int, err error) {
-	if len(list) == 0 || turns == 0 {
+	if turns == 0 {
 		return nil, nil
 	}
 	counts := map[string]int{AnyTurn: turns}
