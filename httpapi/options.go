@@ -64,8 +64,8 @@ type Options struct {
 	TextEmbedder TextEmbedder
 	// DefaultEmbedder is the embedder of new collections whose clients choose no other; empty: none.
 	DefaultEmbedder string
-	// BaselineCosines has, by name, the embedders whose models give unrelated texts a cosine above 0, and that cosine.
-	BaselineCosines map[string]float64
+	// Calibrations has the calibration of each embedder, by name.
+	Calibrations map[string]Calibration
 	// Reranker orders the best hits of a search again; nil: the node has none.
 	Reranker Reranker
 	// Parser parses uploaded files and splits long texts; nil: both fail.

@@ -13,6 +13,22 @@ import (
 // maxBaselineCosine leaves room for the cosines of related texts.
 const maxBaselineCosine = 0.9
 
+// A static model averages the vectors of a text's tokens, so one shared word brings two texts near, whatever they say.
+const (
+	// staticBaselineCosine replaces the measured baseline, whose texts share no words.
+	staticBaselineCosine = 0.2
+	// staticAlpha gives the vector less weight in a hybrid search, because it mostly repeats what the words have found.
+	staticAlpha = 0.25
+)
+
+// Alpha returns the weight of the model's vector in a hybrid search that gives none; 0 for the usual one.
+func (o Options) Alpha() float64 {
+	if o.local != nil && o.local.IsStatic() {
+		return staticAlpha
+	}
+	return 0
+}
+
 // unrelatedQueries have nothing to do with unrelatedTexts.
 var (
 	unrelatedQueries = []string{
@@ -31,6 +47,10 @@ var (
 // differ, and gives 0 for the many models that need no baseline.
 func (o Options) WithMeasuredBaseline(ctx context.Context) (Options, error) {
 	if o.BaselineCosine != 0 {
+		return o, nil
+	}
+	if o.local.IsStatic() {
+		o.BaselineCosine = staticBaselineCosine
 		return o, nil
 	}
 	inputs := slices.Concat(unrelatedQueries, unrelatedTexts)

@@ -50,7 +50,7 @@ type SearchInput struct {
 	// Fusion is how a hybrid search combines the scores: relative (the default), dbsf or rrf.
 	Fusion string `json:"fusion,omitempty"`
 	// Alpha is the weight of the vector in a hybrid search, from 0 (text only) to 1 (vector
-	// only). The default is 0.5.
+	// only). The default is the collection's, or else 0.5, or 0.25 with a static model.
 	Alpha *float64 `json:"alpha,omitempty"`
 	// MinSimilarity drops hits whose vector is less similar. Hits without a vector stay.
 	MinSimilarity *float64 `json:"min_similarity,omitempty"`

@@ -195,6 +195,8 @@ func TestTheFingerprintCoversTheConfiguration(t *testing.T) {
 		// These have only one supported value.
 		"is_decoder", "is_causal", "position_embedding_type", "relative_attention_num_buckets", "rope_scaling",
 		"auto_map",
+		// Only static models use these, and the fingerprint has them as the pooling and the token limit.
+		"normalize", "max_length",
 		// Only cross-encoders use these.
 		"architectures", "id2label", "classifier_pooling", "classifier_activation", "classifier_bias",
 	}

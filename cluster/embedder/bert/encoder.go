@@ -16,11 +16,13 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
 )
 
-// Encoder is a sentence-transformers model. It is safe for concurrent use.
+// Encoder is a sentence-transformers model, or a static one. It is safe for concurrent use.
 type Encoder struct {
 	model
 	pooling              string // one of poolings
 	normalize, lowerCase bool
+	// factors has the weight of each token in a static model, and is nil in any other.
+	factors []float32
 
 	queryPrefix, documentPrefix string
 	// isE5Instruct says that the prefixes are those of an instruct variant of E5, for FormerPrefixes.
@@ -74,6 +76,9 @@ func readEncoder(ctx context.Context, source *hub.Source, k kernel, mayIgnore bo
 	c, err := readConfig(ctx, source)
 	if err != nil {
 		return nil, err
+	}
+	if c.Type == staticType {
+		return readStaticEncoder(ctx, source, c)
 	}
 	if c.isCrossEncoder() {
 		return nil, errors.New("it is a cross-encoder, which reranks hits and makes no vectors")
@@ -301,6 +306,9 @@ func (e *Encoder) Embed(ctx context.Context, priority Priority, texts []string) 
 	inputs := make([]tokenizer.Encoding, len(texts))
 	for i, text := range texts {
 		inputs[i] = e.encode(text, e.maxTokens)
+	}
+	if e.IsStatic() {
+		return e.embedStatic(inputs)
 	}
 	vectors := make([][]float32, len(texts))
 	firstOnly := e.pooling == "cls"

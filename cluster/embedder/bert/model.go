@@ -44,6 +44,7 @@ type config struct {
 	Labels map[string]string `json:"id2label"`
 
 	architectureConfig
+	staticConfig
 }
 
 // readJSON decodes one of a model's files. If the file doesn't exist, the error is fs.ErrNotExist.
@@ -77,6 +78,9 @@ func readConfig(ctx context.Context, source *hub.Source) (*config, error) {
 	c.architectureConfig = defaultArchitectureConfig()
 	if err := readJSON(ctx, source, "config.json", c); err != nil {
 		return nil, err
+	}
+	if c.Type == staticType { // it has no layers, and its sizes are in its weights
+		return c, nil
 	}
 	if err := c.applyArchitecture(); err != nil {
 		return nil, err
@@ -119,9 +123,13 @@ func IsCrossEncoder(ctx context.Context, source *hub.Source) (bool, error) {
 	return c.isCrossEncoder(), nil
 }
 
-// MemoryBytes estimates how much memory a model takes once it is loaded. It reads only config.json.
+// MemoryBytes estimates how much memory a model takes once it is loaded. It needs no weights, except those of a
+// static model.
 func MemoryBytes(ctx context.Context, source *hub.Source) (int64, error) {
 	c, err := readConfig(ctx, source)
+	if err == nil && c.Type == staticType {
+		err = c.readStaticSizes(ctx, source)
+	}
 	if err != nil {
 		return 0, fmt.Errorf("model %s: %w", source, err)
 	}
@@ -135,13 +143,17 @@ func (c *config) memoryBytes(k kernel) int64 {
 	if !c.readsWordsFromFile() {
 		rows += c.Vocabulary
 	}
+	tables := int64(4*rows*c.Hidden + tokenBytes*c.Vocabulary)
+	if c.Type == staticType {
+		return tables
+	}
 	weightBytes := 4.0
 	if k.quantized() {
 		weightBytes = 2
 	}
 	// The sizes aren't checked against the weights yet. As integers, their product could overflow.
 	layers := float64(c.Layers) * float64(c.layerWeights()) * weightBytes
-	return int64(min(layers, 1<<50)) + int64(4*rows*c.Hidden+tokenBytes*c.Vocabulary)
+	return int64(min(layers, 1<<50)) + tables
 }
 
 // model is what encoders and cross-encoders share.
@@ -166,7 +178,12 @@ func (m *model) Fingerprint() string { return m.digest[:fingerprintDigits] }
 func (m *model) MaxTokens() int { return m.maxTokens }
 
 // Kernel names the instruction set that the model runs on.
-func (m *model) Kernel() string { return kernel(m.network.model.kernel).String() }
+func (m *model) Kernel() string {
+	if m.network.layers == nil {
+		return "static"
+	}
+	return kernel(m.network.model.kernel).String()
+}
 
 // load reads the tokenizer, and then the weights, so that nothing large is downloaded for a model that can't run.
 // An encoder passes its limit as maxTokens, and applies tokenizer_config.json itself. A cross-encoder passes 0, and
@@ -179,6 +196,19 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 	if err := m.loadTokenizer(ctx, source, c, maxTokens); err != nil {
 		return err
 	}
+	return m.loadWeights(ctx, source, c, func(tensors *tensorFile) (err error) {
+		if head != nil {
+			err = head(tensors)
+		}
+		if err == nil {
+			m.network, err = loadNetwork(c, tensors, k)
+		}
+		return err
+	})
+}
+
+// loadWeights opens the file with the weights, and lets read make the network of its tensors.
+func (m *model) loadWeights(ctx context.Context, source *hub.Source, c *config, read func(*tensorFile) error) error {
 	// Parsing a large vocabulary leaves a hundred MiB of garbage. The weights are outside Go's heap, so they would come
 	// on top of it without causing a collection.
 	debug.FreeOSMemory()
@@ -201,11 +231,8 @@ func (m *model) load(ctx context.Context, source *hub.Source, c *config, maxToke
 		return err
 	}
 	tensors, err := openTensors(file, weights.Size)
-	if err == nil && head != nil {
-		err = head(tensors)
-	}
 	if err == nil {
-		m.network, err = loadNetwork(c, tensors, k)
+		err = read(tensors)
 	}
 	// A file from which the network reads is closed when the network is garbage.
 	if err != nil || !c.readsWordsFromFile() {

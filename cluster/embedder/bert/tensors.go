@@ -28,7 +28,7 @@ type tensor struct {
 }
 
 // floatBytes has the size of each supported type.
-var floatBytes = map[string]int{"F32": 4, "F16": 2, "BF16": 2}
+var floatBytes = map[string]int{"F64": 8, "F32": 4, "F16": 2, "BF16": 2}
 
 // encoderNames are the prefixes of the encoder's tensors in a model with a head, such as a cross-encoder.
 var encoderNames = []string{"bert", "roberta", "mpnet", "model"}
@@ -57,7 +57,7 @@ func (s *tensorFile) find(name string, shape []int) (tensor, error) {
 	case !ok:
 		return t, fmt.Errorf("the tensor %s is missing", name)
 	case floatBytes[t.Type] == 0:
-		return t, fmt.Errorf("the tensor %s has the type %q; only F32, F16 and BF16 are supported", name, t.Type)
+		return t, fmt.Errorf("the tensor %s has the type %q; only F64, F32, F16 and BF16 are supported", name, t.Type)
 	case !slices.Equal(t.Shape, shape):
 		return t, fmt.Errorf("the tensor %s has the shape %v, but config.json implies %v", name, t.Shape, shape)
 	case !withinFile || to-from != size:
@@ -103,6 +103,10 @@ func decodeWeights(to []float32, from []byte, floatType string) error {
 
 func decodeFloats(to []float32, from []byte, floatType string) {
 	switch floatType {
+	case "F64":
+		for i := range to {
+			to[i] = float32(math.Float64frombits(binary.LittleEndian.Uint64(from[8*i:])))
+		}
 	case "F32":
 		for i := range to {
 			to[i] = math.Float32frombits(binary.LittleEndian.Uint32(from[4*i:]))

@@ -56,6 +56,14 @@ func Encoder(seed uint64) *Model {
 	return m
 }
 
+// Static returns a Model2Vec model.
+func Static(seed uint64) *Model {
+	m := newModel(seed, "StaticModel", "")
+	m.Files["config.json"] = Object{"model_type": "model2vec", "normalize": true}
+	m.Tensors = map[string]Tensor{"embeddings": m.Tensors["embeddings.word_embeddings.weight"]}
+	return m
+}
+
 // CrossEncoder returns a reranking model.
 func CrossEncoder(seed uint64) *Model {
 	m := newModel(seed, "BertForSequenceClassification", "bert.")

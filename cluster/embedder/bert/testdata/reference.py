@@ -1,6 +1,6 @@
 """Writes reference.json: what sentence-transformers computes for ordinary and for odd texts.
 
-pip install sentence-transformers && python reference.py [architectures]
+pip install sentence-transformers model2vec && python reference.py [architectures]
 
 With the argument it writes architectures.json, for the models that are not BERT.
 """
@@ -15,12 +15,14 @@ from pathlib import Path
 import numpy as np
 import torch
 from huggingface_hub import hf_hub_download
+from model2vec import StaticModel
 from sentence_transformers import CrossEncoder, SentenceTransformer
 
 ENCODERS = [
     "sentence-transformers/all-MiniLM-L6-v2",
     "intfloat/e5-small-v2",
     "sentence-transformers/paraphrase-multilingual-MiniLM-L12-v2",
+    "minishlab/potion-base-8M",
 ]
 CROSS_ENCODERS = ["cross-encoder/ms-marco-MiniLM-L6-v2"]
 OTHER_ENCODERS = [
@@ -57,15 +59,21 @@ OTHER_TEXTS = [
 
 
 def encoder(name: str, texts: list[str]) -> dict[str, object]:
-    model = SentenceTransformer(name, device="cpu", model_kwargs={"dtype": torch.float32})
     weights = Path(hf_hub_download(name, "model.safetensors")).read_bytes()
-    inputs = texts if name in OTHER_ENCODERS else [text.strip() for text in texts]
-    ids = model.tokenizer(inputs, truncation=True, max_length=model.max_seq_length)
+    if name.startswith("minishlab/"):
+        static = StaticModel.from_pretrained(name)
+        limit, vectors = static.max_length, static.encode(texts)
+        ids = static.tokenize(texts)
+    else:
+        model = SentenceTransformer(name, device="cpu", model_kwargs={"dtype": torch.float32})
+        limit, vectors = model.max_seq_length, model.encode(texts, batch_size=1)
+        inputs = texts if name in OTHER_ENCODERS else [text.strip() for text in texts]
+        ids = model.tokenizer(inputs, truncation=True, max_length=limit)["input_ids"]
     return {
         "fingerprint": hashlib.sha256(weights).hexdigest()[:16],
-        "max_tokens": model.max_seq_length,
-        "tokens": [zlib.crc32(np.array(one, "<i4").tobytes()) for one in ids["input_ids"]],
-        "vectors": [base64.b64encode(v.astype("<f2").tobytes()).decode() for v in model.encode(texts, batch_size=1)],
+        "max_tokens": limit,
+        "tokens": [zlib.crc32(np.array(one, "<i4").tobytes()) for one in ids],
+        "vectors": [base64.b64encode(v.astype("<f2").tobytes()).decode() for v in vectors],
     }
 
 

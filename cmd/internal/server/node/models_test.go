@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strings"
 	"testing"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/search/rank"
 )
 
 const notes = "/v1/collections/notes"
@@ -328,5 +330,32 @@ func TestRelevanceCountsFromTheBaselineOfTheModel(t *testing.T) {
 	if measured, set := hits["measured"], hits["set"]; measured.Relevance >= set.Relevance {
 		t.Errorf("the cosine %v has the relevance %v with the baseline, and %v without",
 			*set.Similarity, measured.Relevance, set.Relevance)
+	}
+}
+
+func TestAStaticModelHasItsOwnAlphaAndBaseline(t *testing.T) {
+	t.Parallel()
+	base, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), "", "--model", berttest.Static(1).Write(t)))
+	collection := base + "/v1/collections/c"
+	nodetest.Request(t, "PUT", collection+"/docs/a?wait=embedded",
+		`{"content":["crane","crane yard","crate","cranes","barge","a long crane in the yard"]}`)
+	search := func(options string) []wire.Hit {
+		return request[wire.SearchResult](t, "POST", collection+"/search", `{"text":"crane"`+options+`}`).Hits
+	}
+	scoresAlike := func(a, b []wire.Hit) bool {
+		return slices.EqualFunc(a, b, func(x, y wire.Hit) bool { return x.Score == y.Score })
+	}
+	usual := search(`,"alpha":0.5`)
+	if got := search(""); !scoresAlike(got, search(`,"alpha":0.25`)) || scoresAlike(got, usual) {
+		t.Errorf("the default alpha isn't 0.25: %+v", got)
+	}
+	nodetest.Request(t, "PUT", collection, `{"alpha":0.5}`)
+	if got := search(""); !scoresAlike(got, usual) {
+		t.Errorf("the collection's alpha is ignored: %+v", got)
+	}
+	for _, hit := range search(`,"mode":"vector"`) {
+		if want := rank.VectorRelevance(*hit.Similarity, 0.2); math.Abs(hit.Relevance-want) > 1e-4 {
+			t.Errorf("the cosine %v has the relevance %v, want %v", *hit.Similarity, hit.Relevance, want)
+		}
 	}
 }

@@ -55,7 +55,10 @@ func newNormalizer(d *normalizerDefinition) (normalizer, error) {
 		}
 		return m.normalize, nil
 	case "Replace":
-		pattern, err := regexp.Compile(cmp.Or(d.Pattern.Regex, regexp.QuoteMeta(d.Pattern.String)))
+		if d.Pattern.Regex == "" { // a model may have dozens of these, and a regexp copies even a text without a match
+			return func(text string) string { return strings.ReplaceAll(text, d.Pattern.String, d.Content) }, nil
+		}
+		pattern, err := regexp.Compile(d.Pattern.Regex)
 		if err != nil {
 			return nil, fmt.Errorf("the normalizer Replace: %w", err)
 		}

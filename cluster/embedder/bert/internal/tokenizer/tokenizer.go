@@ -81,12 +81,13 @@ type Tokenizer struct {
 	normalize       normalizer
 	split           preTokenizer
 	model           subwords
-	single, pair    template
+	// single and pair are nil in a tokenizer of NewBare.
+	single, pair template
 	// scripts returns the scripts that the vocabulary covers.
 	scripts func() []*unicode.RangeTable
 }
 
-// Encoding is a model's input. It has at least one token.
+// Encoding is a model's input. It has at least one token, unless the tokenizer is one of NewBare.
 type Encoding struct {
 	IDs []int32
 	// Types has the segment of each token, which tells the texts of a pair apart.
@@ -96,6 +97,16 @@ type Encoding struct {
 // New returns the tokenizer of a definition, for a model with the given numbers of token ids and of token types.
 // All its encodings are within those.
 func New(d *Definition, ids, types int) (*Tokenizer, error) {
+	t, err := NewBare(d, ids)
+	if err != nil {
+		return nil, err
+	}
+	t.single, t.pair, err = newTemplates(&d.PostProcessor, ids, types)
+	return t, err
+}
+
+// NewBare is New for a static model. Its encodings have neither special nor unknown tokens, and it encodes no pairs.
+func NewBare(d *Definition, ids int) (*Tokenizer, error) {
 	t := &Tokenizer{}
 	var err error
 	if t.model, err = newSubwords(&d.Model, ids); err != nil {
@@ -112,9 +123,6 @@ func New(d *Definition, ids, types int) (*Tokenizer, error) {
 		return nil, err
 	}
 	if t.split, err = newPreTokenizer(d.PreTokenizer); err != nil {
-		return nil, err
-	}
-	if t.single, t.pair, err = newTemplates(&d.PostProcessor, ids, types); err != nil {
 		return nil, err
 	}
 	for _, token := range d.AddedTokens {
@@ -160,7 +168,11 @@ func checkID(id int32, ids int) error {
 func (t *Tokenizer) Encode(text string, limit int) Encoding {
 	room := max(limit-t.single.special(), 0)
 	ids := t.tokenize(text, room)
-	return t.single.fill(ids[:min(len(ids), room)], nil)
+	ids = ids[:min(len(ids), room)]
+	if t.single == nil {
+		return Encoding{IDs: slices.DeleteFunc(ids, func(id int32) bool { return id == t.model.unknownID() })}
+	}
+	return t.single.fill(ids, nil)
 }
 
 // EncodePair is Encode for two texts in one input. It truncates the longer text first.

@@ -163,3 +163,13 @@ func FuzzEncode(f *testing.F) {
 		}
 	})
 }
+
+// A very long token is still found, but doesn't make the search at other places any longer.
+func TestUnigramLooksOnlyAsFarAsATokenCanReach(t *testing.T) {
+	long := strings.Repeat("c", 330)
+	definition := strings.Replace(unigramDefinition, `["▁a", -3]`, `["▁a", -3], ["x", -9], ["`+long+`", -1]`, 1)
+	checkIDs(t, definition, map[string]string{"a" + long + "b": "[1 8 10 4]", "accccccb": "[1 8 5 5 5 5 5 5 4]"})
+	if got := mustParse(t, definition).model.(*unigram).longest; len(got) != 1 || got[long[:stemBytes]] != len(long) {
+		t.Errorf("the longest tokens are %v", got)
+	}
+}

@@ -20,8 +20,14 @@ type unigram struct {
 	scores       []float64 // log probabilities, by id
 	unknown      int32
 	unknownScore float64
-	longest      int // the bytes of the longest token
+	// longest has the bytes of the longest token that begins with each stem, which is its first stemBytes bytes. One
+	// limit for all would be too high: potion-multilingual-128M has a token of 330 bytes, and doesn't split a text into
+	// words, so each character would cost 330 lookups.
+	longest map[string]int
 }
+
+// stemBytes are two Chinese characters, or the mark of a word's beginning and three Latin letters.
+const stemBytes = 6
 
 func newUnigram(d *modelDefinition, ids int) (*unigram, error) {
 	if d.ByteFallback {
@@ -37,7 +43,7 @@ func newUnigram(d *modelDefinition, ids int) (*unigram, error) {
 	if err := checkID(int32(len(vocabulary)-1), ids); err != nil {
 		return nil, err
 	}
-	u := &unigram{ids: make(map[string]int32, len(vocabulary)), unknown: *d.UnknownID}
+	u := &unigram{ids: make(map[string]int32, len(vocabulary)), unknown: *d.UnknownID, longest: map[string]int{}}
 	for id, entry := range vocabulary {
 		token, isToken := entry[0].(string)
 		score, isScore := entry[1].(float64)
@@ -46,7 +52,10 @@ func newUnigram(d *modelDefinition, ids int) (*unigram, error) {
 		}
 		u.ids[token] = int32(id)
 		u.scores = append(u.scores, score)
-		u.longest = max(u.longest, len(token))
+		if len(token) > stemBytes {
+			stem := token[:stemBytes]
+			u.longest[stem] = max(u.longest[stem], len(token))
+		}
 	}
 	u.unknownScore = slices.Min(u.scores) - unknownPenalty
 	return u, nil
@@ -78,7 +87,9 @@ func (u *unigram) appendIDs(ids []int32, word string) []int32 {
 		if _, ok := u.ids[word[start:start+size]]; !ok {
 			extend(start, start+size, u.unknown, u.unknownScore)
 		}
-		for end := start + size; end <= min(start+u.longest, len(word)); end++ {
+		stem := word[start:min(start+stemBytes, len(word))]
+		last := min(start+max(u.longest[stem], stemBytes), len(word))
+		for end := start + size; end <= last; end++ {
 			if end < len(word) && !utf8.RuneStart(word[end]) {
 				continue
 			}
