@@ -1,12 +1,15 @@
 package e2e
 
 import (
+	"crypto/rand"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -56,4 +59,65 @@ func TestDefaultEmbedder(t *testing.T) {
 	if status, text := nodetest.Send(t, "GET", base+"/v1/collections/absent", ""); status != 404 {
 		t.Errorf("the collection of a refused document: %d %s", status, text)
 	}
+}
+
+// A command can carry the default embedder only once all shards are upgraded, and each shard embeds its own texts.
+//
+//test:shards
+func TestTheDefaultEmbedderAcrossShardsOfTwoReleases(t *testing.T) {
+	skipIfShort(t)
+	released := proctest.Released(t)
+	t.Parallel()
+	options := newModelServer(t).cluster("words", "--default-embedder", "words")
+	options.Nodes = 1
+	options.NodeArgs = func(n *proctest.Node) []string {
+		if n.ID == "n1" {
+			n.Binary = released
+		}
+		return nil
+	}
+	c := proctest.Start(t, options)
+	old := c.Nodes[0]
+	current := c.AddShard("b", 1)[0]
+	wantEmbedded := func(collection string) {
+		t.Helper()
+		const documents = 8 // enough to reach both shards
+		proctest.InParallel(t, documents, documents, func(i int) error {
+			path := fmt.Sprintf("%s/docs/d%d?wait=embedded", collection, i)
+			answer, err := c.Nodes[i%2].Do(t.Context(), http.MethodPut, path, map[string]any{"content": "alpha"})
+			if err == nil && answer.Status != http.StatusCreated {
+				err = fmt.Errorf("%s: %d %s", path, answer.Status, answer.Body)
+			}
+			return err
+		})
+		proctest.Eventually(t, "all texts have vectors", func() error {
+			var got wire.Collection
+			current.Must(http.StatusOK, http.MethodGet, collection, nil, &got)
+			if got.Embedder != "words" || got.Embedded != documents {
+				return fmt.Errorf("the collection is %+v", got)
+			}
+			return nil
+		})
+	}
+	wantEmbedded("/v1/collections/during")
+
+	old.Stop()
+	old.Binary = ""
+	old.Start()
+	old.WaitReady()
+	refill := map[string]any{"operations": []map[string]any{
+		{"op": "delete_collection"}, {"op": "put_doc", "id": "a", "doc": map[string]any{"content": "alpha"}},
+	}}
+	for _, n := range c.Nodes {
+		proctest.Eventually(t, n.ID+" gives a refilled collection the embedder", func() error {
+			writeUnderLoad(t, n, http.MethodPost, "/v1/collections/during/batch", refill, rand.Text(), http.StatusOK)
+			var got wire.Collection
+			n.Must(http.StatusOK, http.MethodGet, "/v1/collections/during", nil, &got)
+			if got.Embedder != "words" {
+				return fmt.Errorf("the collection is %+v", got)
+			}
+			return nil
+		})
+	}
+	wantEmbedded("/v1/collections/after")
 }
