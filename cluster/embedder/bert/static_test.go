@@ -19,7 +19,8 @@ func TestAStaticModelAveragesItsKnownTokens(t *testing.T) {
 	factors[b] = 3
 	model.Tensors[staticFactors] = berttest.Tensor{Shape: table.Shape[:1], Values: factors}
 	e := load(t, model)
-	vectors, err := e.Embed(t.Context(), Background, []string{"a b", "B 東 a", strings.Repeat("a b ", 4) + "c", "東", ""})
+	texts := []string{"a b", "B 東 a", strings.Repeat("a b ", 4) + "c", "東", ""}
+	vectors, err := e.Embed(t.Context(), Background, texts)
 	if err != nil {
 		t.Fatal(err)
 	}

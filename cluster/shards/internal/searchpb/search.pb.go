@@ -1514,7 +1514,7 @@ type CandidateList struct {
 	// The same holds for each candidate's rank.Kind. If a node sends none, a date in the query boosts all its candidates
 	// as much as turns.
 	Kinds []byte `protobuf:"bytes,22,opt,name=kinds,proto3" json:"kinds,omitempty"`
-	// The same holds for each candidate's rank.Genre. If a node sends none, the coordinator fetches the texts to judge them.
+	// The same holds for each candidate's rank.Genre. If a node sends none, the coordinator judges the texts.
 	Genres        []byte `protobuf:"bytes,23,opt,name=genres,proto3" json:"genres,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
