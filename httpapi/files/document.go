@@ -127,3 +127,40 @@ func IsBlank(open func() (io.ReadCloser, error)) bool {
 	head, err := io.ReadAll(io.LimitReader(file, headBytes))
 	return err == nil && len(head) < headBytes && len(bytes.TrimSpace(head)) == 0
 }
+
+// Change puts a document, patches its metadata, or else deletes it.
+type Change struct {
+	Key string
+	// Owner is that of the stored document, for a patch or a deletion.
+	Owner snippet.Owner
+	// Revision is the one that the document must still have. With 0, the id must still be free.
+	Revision uint64
+	Put      *Document
+	// Patch is a JSON merge patch of the metadata. With it, a non-zero ExpiresAt sets the expiry.
+	Patch     json.RawMessage
+	ExpiresAt time.Time
+}
+
+// IsDeletion reports whether the change deletes its document.
+func (c Change) IsDeletion() bool { return c.Put == nil && c.Patch == nil }
+
+// Operation returns the change as an operation of a batch.
+func (c Change) Operation() wire.Operation {
+	o := wire.Operation{ID: snippet.Key(c.Key).ID(), IfRevision: c.Revision, IfAbsent: c.Revision == 0}
+	switch {
+	case c.Put != nil:
+		o.Op = wire.OpPutDoc
+		o.Doc = new(c.Put.Whole())
+		return o
+	case c.Patch != nil:
+		o.Op = wire.OpPatchDoc
+		o.Patch = &wire.DocumentPatch{Metadata: c.Patch}
+		if !c.ExpiresAt.IsZero() {
+			o.Patch.ExpiresAt = wire.ExpiresAt(c.ExpiresAt)
+		}
+	default:
+		o.Op = wire.OpDeleteDoc
+	}
+	o.Owner = OptionalOwner(c.Owner).OrAny()
+	return o
+}

@@ -89,7 +89,7 @@ type SyncResult struct {
 	Unknown []string `json:"unknown"`
 	// Postponed are the files not to upload yet, because all stored ones are missing and Force isn't set.
 	Postponed []string `json:"postponed,omitempty"`
-	// Missing are the files whose documents Delete deletes.
+	// Missing are the files whose documents Delete deletes. A final slash means rows that may move to another file.
 	Missing []string `json:"missing"`
 	// MissingRevisions has the highest revision of each of them. Send it back with Delete.
 	MissingRevisions map[string]uint64 `json:"missing_revisions,omitempty"`

@@ -34,20 +34,13 @@ type comparison struct {
 	isForeign map[*stored]bool
 	// qualified has the keys that other files of the folder hold.
 	qualified map[string]bool
-	// rows has the numbered rows by position. It is empty if none is stored.
-	rows []row
+	matching
 	// repeated has the positions to leave out because their id occurs twice. The error is nil if a later line wins.
 	repeated map[int]error
 
 	// claimed has the stored documents that have a successor, and stale the others of own that are to be deleted.
 	claimed map[*stored]bool
 	stale   []*stored
-	// twins has the additions of the stale documents, for a successor with another key: see indexTwins.
-	twins map[string]*additions
-	// members has the stored documents that may be an archive's files, by their texts, and arriving the texts that are
-	// to be written. Both are nil if none of those documents has additions.
-	members  map[string]*stored
-	arriving map[string]bool
 	// isUnchanged is set if the stored documents were made of the same bytes and options.
 	isUnchanged bool
 	// sum is for the document at the position sumAt.
@@ -67,8 +60,8 @@ type entry struct {
 	rank    float64
 	// former is the stored document that this one replaces, or nil. It may have another owner, and so another key.
 	former *stored
-	// isUnrelated is set if former is not an earlier version of the same text.
-	isUnrelated bool
+	// arrival is nil if match hasn't sought a predecessor.
+	arrival *arrival
 	// isCurrent is set if former needs at most another origin.
 	isCurrent bool
 
@@ -87,15 +80,6 @@ type entry struct {
 func (a *attempt) compare(ctx context.Context) error {
 	a.own = a.byFile[a.file.Name].documents()
 	a.place = a.placeOf(a.file.Name, a.own)
-	for _, file := range slices.Concat(a.file.Handover.leaving, a.file.Handover.lending) {
-		if err := a.indexDonors(ctx, a.byFile[file]); err != nil {
-			return err
-		}
-	}
-	if err := a.readCopy(ctx); err != nil {
-		return err
-	}
-	a.donorsTaken = map[donorSearch]int{}
 	for mayFindMore := true; ; mayFindMore = false {
 		if err := a.compareAll(ctx, mayFindMore); !errors.Is(err, errMoreFound) {
 			return err
@@ -129,10 +113,13 @@ func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
 	versions := (&storedFile{docs: a.own}).versions()
 	a.isUnchanged = versions != nil && !a.Replace && slices.Contains(versions, a.version(a.file.Name, a.file.SHA256()))
 	a.indexOwn()
-	if err := a.indexMembers(ctx); err != nil {
-		return err
+	// Only a file that is or was stored by itself needs the texts, and a read for each would slow down a folder's sync.
+	if !a.Options.InFolder || len(a.own) > 0 && !a.own[0].isTracked() {
+		if err := a.readTexts(ctx, a.own); err != nil {
+			return err
+		}
 	}
-	if err := a.numberRows(ctx); err != nil {
+	if err := a.match(ctx); err != nil {
 		return err
 	}
 	s := survey{seen: map[uint64]seenKey{}, emptied: map[string]bool{}, stems: map[string]bool{}, last: -1}
@@ -185,10 +172,10 @@ func (s *Source) docHash(doc *files.Document) string {
 func (a *attempt) locate(e *entry) {
 	e.id = e.parsed.First.ID
 	e.owner = a.ownerOf(e.parsed)
-	if e.position < len(a.rows) && a.rows[e.position].id != "" {
-		r := &a.rows[e.position]
-		e.id, e.former = r.id, r.former
-		e.rank, e.isUnrelated = r.rank, r.isUnrelated
+	e.arrival = a.arrivals[e.position]
+	if r := e.arrival; r != nil {
+		e.id = cmp.Or(r.newID, e.id)
+		e.former, e.rank = r.former, r.rank
 	}
 	e.key = a.Options.KeyOf(e.id, e.owner)
 	e.former = cmp.Or(e.former, a.holders[e.key])
@@ -213,7 +200,6 @@ func (a *attempt) resolve(e *entry) {
 	if d == nil {
 		return
 	}
-	e.isUnrelated = e.isUnrelated || a.isForeign[d]
 	isInPlace := !a.isForeign[d] && a.isOneOwner(d.owner, e.owner) && !a.isVerbatim(e)
 	e.isCurrent = isInPlace && (a.isUnchanged || d.doc == e.hash || a.isEarlierUnchanged(e))
 }
@@ -257,6 +243,7 @@ func (a *attempt) lookUp(ctx context.Context, entries []*entry, mayFindMore bool
 	err = a.read(ctx, unproven, true, func(doc *Document) {
 		d := newStored(doc)
 		d.text = textHash(doc.Texts)
+		d.isUnlisted = true
 		a.holders[d.key] = d
 		if conflict == nil && !isContainedIn(doc, unknown[d.key].parsed) {
 			conflict = &FileError{&ConflictError{ID: d.id(), From: *d.Place}}
@@ -301,10 +288,6 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
 	case isEarlierVersion, a.isElsewhere(d, a.file.Name):
 	case isInSource && a.Sync && a.file.Handover.isLeaving(d.File):
-		name := a.ofOwner(byID(a.ownID(d.plainID(), d.File)), d.owner)
-		for _, listed := range a.byFile[d.File].donorsNamed(name) {
-			a.claimed[listed] = a.claimed[listed] || listed.key == d.key
-		}
 	case isInSource && (a.Options.InFolder || a.place.isTracked()):
 		a.qualified[d.key] = true
 		return false, nil
@@ -317,15 +300,9 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 	default:
 		return false, &FileError{&ConflictError{ID: d.id(), From: *d.Place}}
 	}
+	d.isUnlisted = true
 	a.holders[d.key] = d
 	return false, nil
-}
-
-func (f *storedFile) donorsNamed(name string) []*stored {
-	if f == nil {
-		return nil
-	}
-	return f.donors[name]
 }
 
 // isContainedIn reports whether a file's document has the text of a stored one, and contradicts nothing else of it.
@@ -408,9 +385,6 @@ func (a *attempt) note(e *entry, s *survey) {
 	if a.isVerbatim(e) {
 		return
 	}
-	if a.arriving != nil && !e.isCurrent {
-		a.arriving[textHash(e.parsed.Texts())] = true
-	}
 	s.tally += now.term
 	s.last = e.position
 	if takesSum || !e.isCurrent || a.needsOrigin(e) {
@@ -446,7 +420,6 @@ func (a *attempt) conclude(s *survey) {
 		}
 		a.stale = append(a.stale, d)
 	}
-	a.indexTwins()
 	if s.unreadable > 0 || s.last < 0 { // the next import reports the failures again
 		return
 	}

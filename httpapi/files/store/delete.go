@@ -73,7 +73,7 @@ func (s *Source) unchanged(ctx context.Context, docs []*stored) (same []*stored,
 func (s *Source) DeleteMissing(ctx context.Context, p *Plan) (deleted int, _ error) {
 	var docs []*stored
 	for _, file := range slices.Sorted(maps.Keys(p.Missing)) {
-		docs = append(docs, p.byFile[file].docs...)
+		docs = append(docs, p.byFile[file].documents()...)
 	}
 	if err := s.bequeath(ctx, p, docs); err != nil {
 		return 0, err
@@ -82,36 +82,21 @@ func (s *Source) DeleteMissing(ctx context.Context, p *Plan) (deleted int, _ err
 	return deleted, err
 }
 
-// bequeath passes the additions of documents that are about to be deleted to the one document that has the same text.
-// That happens if a renamed file was stored without a Handover, as by an import without a sync.
+// bequeath passes the additions of documents that are about to be deleted to their heirs.
 func (s *Source) bequeath(ctx context.Context, p *Plan, doomed []*stored) error {
-	donors := slices.DeleteFunc(slices.Clone(doomed), func(d *stored) bool { return d.added == nil })
+	donors := (&storedFile{docs: doomed}).labelled()
 	if err := s.readTexts(ctx, donors); err != nil || len(donors) == 0 {
 		return err
 	}
-	type text struct {
-		hash  string
-		owner snippet.Owner
-	}
-	added := map[text]*additions{}
-	for _, d := range donors {
-		added[text{d.text, d.owner}] = added[text{d.text, d.owner}].merge(d.added)
-	}
-	heirs := map[text][]*stored{}
+	staying := &storedFile{}
 	for name, file := range p.byFile {
-		for _, d := range file.docs {
-			if _, isMissing := p.Missing[name]; !isMissing && added[text{d.text, d.owner}] != nil {
-				heirs[text{d.text, d.owner}] = append(heirs[text{d.text, d.owner}], d)
-			}
+		if _, isMissing := p.Missing[name]; !isMissing {
+			staying.docs = append(staying.docs, file.docs...)
 		}
 	}
-	for t, found := range heirs {
-		if len(found) > 1 {
-			continue
-		}
-		heir := found[0]
+	for heir, added := range s.heirsOf(donors, staying) {
 		step := Step{Name: "heir " + shortHash(heir.key, contentHashBytes)}
-		step.Changes = []Change{heir.additionsPatch(added[t])}
+		step.Changes = []Change{heir.additionsPatch(added)}
 		outcome, err := s.Collection.Write(ctx, step)
 		if err != nil {
 			return err

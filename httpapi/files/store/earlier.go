@@ -3,10 +3,10 @@ package store
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files"
 )
@@ -36,6 +36,9 @@ type earlierOrigin struct {
 	Inode *string `json:"inode,omitempty"`
 	// Held is set on a document that format level 12 has held back. Only a forced sync deletes it.
 	Held string `json:"held,omitempty"`
+
+	// writtenAt is Document.WrittenAt if the document is edited, and otherwise zero.
+	writtenAt time.Time
 }
 
 // uploadIn returns the origin of a document without OriginField. Its File begins with the prefix.
@@ -45,10 +48,9 @@ func uploadIn(fields map[string]json.RawMessage) (o Origin) {
 	return o
 }
 
-// completeEarlier infers what wasn't recorded: all that an unedited document has is from its file. A parked
-// document is a copy, which got its complete origin when it was made.
+// completeEarlier infers what wasn't recorded: all that an unedited document has is from its file.
 func (o *Origin) completeEarlier(doc *Document, fields map[string]json.RawMessage) {
-	if o.File == "" || doc.IsEdited || strings.HasSuffix(o.File, parkedName("")) {
+	if o.File == "" || doc.IsEdited {
 		return
 	}
 	o.Expires = true
@@ -100,14 +102,8 @@ func (s *Source) withoutEarlierCopies(file string, docs []*stored) []*stored {
 
 // readTexts gives the documents of earlier releases the hashes of their texts.
 func (s *Source) readTexts(ctx context.Context, docs []*stored) error {
-	unhashed := map[string]*stored{}
-	for _, d := range docs {
-		if d.text == "" {
-			unhashed[d.key] = d
-		}
-	}
-	return s.read(ctx, slices.Collect(maps.Keys(unhashed)), true, func(doc *Document) {
-		unhashed[doc.Key].text = textHash(doc.Texts)
+	return s.readLacking(ctx, docs, func(d *stored) bool { return d.text == "" }, func(d *stored, doc *Document) {
+		d.text = textHash(doc.Texts)
 	})
 }
 
@@ -127,8 +123,15 @@ func (d *stored) earlierContent() string {
 // isEarlierUnchanged reports whether an earlier release has made the stored document of the same file or row.
 func (a *attempt) isEarlierUnchanged(e *entry) bool {
 	earlier := e.former.earlier
-	if earlier == nil || earlier.Hash == "" {
+	if earlier == nil {
 		return false
+	}
+	// A file that was stored by itself has no hash. An edited text that is newer than its file is a correction.
+	if earlier.Hash == "" {
+		modified := a.file.Modified
+		isOwn := a.has(e.former) && e.former.File == a.file.Name
+		return isOwn && !a.Replace && !modified.IsZero() && modified.Before(earlier.writtenAt) &&
+			e.former.text != textHash(e.parsed.Texts())
 	}
 	if earlier.Documents > 0 {
 		return earlier.Hash == contentOf(a.file.SHA256())+a.earlierParameters()

@@ -1,9 +1,10 @@
 package store
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +14,9 @@ import (
 )
 
 // A text may move to another file, and what users have added must follow it (S3). Only Plan sees the whole folder, so
-// it tells each file where its texts may come from. A stored document that passes on its additions is called a donor.
+// it tells each file where its texts may come from, and whether a later file may need those that it gives up. Such a
+// text is parked: a copy of its document waits under the name of a missing file, until its successor or the end of the
+// sync deletes it.
 
 // maxHandoverBytes bounds the paths in a Handover, which goes into a URL.
 const maxHandoverBytes = 1500
@@ -25,17 +28,18 @@ type Handover struct {
 	leaving []string
 	// lending has changed files, from which texts may have moved here. Their additions are copied.
 	lending []string
-	// isRenamed is set if this file has the bytes of the one leaving file.
+	// isRenamed is set if this file has the bytes of the one leaving file, or else of the first lending one.
 	isRenamed bool
-	// gives is set if another file has this one's earlier bytes, and has taken its documents unless it has failed.
-	// It may be a mere copy, so it comes first in lending, unless isRenamed is set.
-	gives bool
-	// parks is set in place of gives if files have swapped names, and this one is stored first.
+	// heir is the file that has this one's earlier bytes, or "". It may be a mere copy, so it lends too.
+	heir string
+	// parks is set if rows may have moved from this file to one that is stored later.
 	parks bool
 	// isForced is set if the sync holds nothing back.
 	isForced bool
-	// spareUpTo is the highest revision of the leaving files, if their notes may make room at a quota, or else 0.
+	// spareUpTo is the highest revision of the leaving files, if they may make room at a quota, or else 0. Unless
+	// sparesAll is set, only documents without additions do, and only at a quota of documents.
 	spareUpTo uint64
+	sparesAll bool
 	// tokens stands for leaving if the first release of format level 13 has made the plan.
 	tokens string
 }
@@ -46,7 +50,7 @@ type handoverFlag struct {
 }
 
 func (h *Handover) flags() []handoverFlag {
-	return []handoverFlag{{"renamed", &h.isRenamed}, {"gives", &h.gives}, {"parks", &h.parks}, {"forced", &h.isForced}}
+	return []handoverFlag{{"renamed", &h.isRenamed}, {"parks", &h.parks}, {"forced", &h.isForced}, {"all", &h.sparesAll}}
 }
 
 // String encodes the handover with a line for each file and each flag.
@@ -57,6 +61,9 @@ func (h Handover) String() string {
 	}
 	for _, file := range h.lending {
 		lines = append(lines, "+"+file)
+	}
+	if h.heir != "" {
+		lines = append(lines, ">"+h.heir)
 	}
 	for _, flag := range h.flags() {
 		if *flag.isSet {
@@ -82,6 +89,8 @@ func ParseHandover(text string) (h Handover) {
 			h.leaving = append(h.leaving, file)
 		} else if file, ok := strings.CutPrefix(line, "+"); ok {
 			h.lending = append(h.lending, file)
+		} else if file, ok := strings.CutPrefix(line, ">"); ok {
+			h.heir = file
 		} else if number, ok := strings.CutPrefix(line, "<"); ok {
 			if revision, err := strconv.ParseUint(number, 10, 64); err == nil {
 				h.spareUpTo = revision
@@ -98,266 +107,168 @@ func (h *Handover) isLeaving(file string) bool {
 	return slices.Contains(h.leaving, file) || h.tokens != "" && strings.Contains(h.tokens, shortHash(file, 9)+".")
 }
 
-// spareDocuments returns the documents of missing notes that may be deleted early, to make room for this file. A
-// table's rows and a document with additions may still be the donors of a later file.
-func (a *attempt) spareDocuments() (spare []*stored) {
-	h := &a.file.Handover
-	mustStay := func(d *stored) bool {
-		return d.revision > h.spareUpTo || !d.isTracked() || d.added != nil || a.claimed[d]
-	}
-	for _, file := range h.leaving {
-		docs := a.byFile[file].documents()
-		if a.Sync && files.IsOneDocument(file) && !slices.ContainsFunc(docs, mustStay) {
-			spare = append(spare, docs...)
+// sources returns the files whose documents are candidates for the texts of a file: those that it may take over, and
+// those that it may only borrow from.
+func (h *Handover) sources(file string, isSync bool) (leaving, lending []string) {
+	for _, other := range h.leaving {
+		if isSync || isParked(other) {
+			leaving = append(leaving, other)
+		} else {
+			lending = append(lending, other)
 		}
 	}
-	return spare
+	for _, other := range h.lending {
+		leaving = append(leaving, parkedName(other))
+	}
+	lending = append(lending, h.lending...)
+	if h.heir != "" {
+		lending = append(lending, h.heir)
+	}
+	if h.heir != "" || h.parks { // an earlier attempt may have parked a text, which its successor still needs
+		leaving = slices.DeleteFunc(leaving, func(other string) bool { return other == parkedName(file) })
+		lending = append(lending, parkedName(file))
+	}
+	return leaving, lending
 }
 
-// A donor is found by its text, or by the id that its file has given it.
-func byText(hash string) string { return "text " + hash }
-func byID(id string) string     { return "id " + id }
-
-// ofOwner narrows a name from byText or byID to the documents of one owner.
-func (s *Source) ofOwner(name string, owner snippet.Owner) string {
-	if s.OwnersToken {
-		return name
-	}
-	return name + "\n" + ownerName(owner)
-}
-
-// ownID returns a document's id without the path that qualifies it.
-func (s *Source) ownID(id, file string) string {
-	if own, ok := strings.CutPrefix(id, s.Options.Prefix+file+"#"); ok && !files.IsOneDocument(file) {
-		return s.Options.Prefix + own
-	}
-	return id
-}
-
-// indexDonors builds f.donors.
-func (s *Source) indexDonors(ctx context.Context, f *storedFile) error {
-	if f == nil || f.donors != nil {
-		return nil
-	}
-	if err := s.readTexts(ctx, f.docs); err != nil {
-		return err
-	}
-	f.donors = map[string][]*stored{}
-	for _, d := range f.docs {
-		for _, name := range []string{byText(d.text), byID(s.ownID(d.plainID(), d.File))} {
-			name = s.ofOwner(name, d.owner)
-			f.donors[name] = append(f.donors[name], d)
-		}
-	}
-	return nil
-}
-
-// donorSearch identifies a list of donors.
-type donorSearch struct{ file, name string }
-
-// takeDonor returns the next document of a file that is indexed under a name, and has no other successor; or nil.
-func (a *attempt) takeDonor(file, name string, owner snippet.Owner) *stored {
-	f := a.byFile[file]
-	if f == nil {
-		return nil
-	}
-	name = a.ofOwner(name, owner)
-	search := donorSearch{file, name}
-	for _, d := range f.donors[name][a.donorsTaken[search]:] {
-		// The rows of a table may all have the same text, so the search doesn't start over.
-		a.donorsTaken[search]++
-		if !a.claimed[d] {
-			return d
-		}
-	}
-	return nil
-}
-
-// indexTwins builds a.twins. A stale document's successor may lack its suffix, or have another owner or another id.
-func (a *attempt) indexTwins() {
-	if !slices.ContainsFunc(a.stale, func(d *stored) bool { return d.added != nil }) {
-		return
-	}
-	uses := map[string]int{}
-	for _, d := range a.own {
-		uses[a.ownID(d.plainID(), d.File)]++
-	}
-	a.twins = map[string]*additions{}
-	for _, d := range a.stale {
-		id := a.ownID(d.plainID(), d.File)
-		names := []string{a.ofOwner(byText(d.text), d.owner)}
-		if _, number := splitNumber(id); number == 0 {
-			names = append(names, a.ofOwner(byID(id), d.owner), byText(d.text)+byID(id))
-			if uses[id] == 1 { // an id that several owners use doesn't tell whose row has got the new owner
-				names = append(names, byID(id))
-			}
-		}
+// candidates returns the stored files of Handover.sources.
+func (a *attempt) candidates() (leaving, lending []*storedFile) {
+	stored := func(names []string) (found []*storedFile) {
 		for _, name := range names {
-			if d.added != nil {
-				a.twins[name] = a.twins[name].merge(d.added)
+			if f := a.byFile[name]; f != nil && !slices.Contains(found, f) {
+				found = append(found, f)
 			}
 		}
+		return found
 	}
+	leavingNames, lendingNames := a.file.Handover.sources(a.file.Name, a.Sync)
+	return stored(leavingNames), stored(lendingNames)
 }
 
-// indexMembers builds a.members. Plan doesn't look into an archive, so it can't see that its files have other names.
-func (a *attempt) indexMembers(ctx context.Context) error {
-	var members []*stored
-	for _, d := range a.own {
-		if _, number := splitNumber(d.plainID()); number == 0 && !files.IsOneDocument(d.File) {
-			members = append(members, d)
-		}
-	}
-	if !slices.ContainsFunc(members, func(d *stored) bool { return d.added != nil }) {
-		return nil
-	}
-	if err := a.readTexts(ctx, members); err != nil {
-		return err
-	}
-	a.members, a.arriving = map[string]*stored{}, map[string]bool{}
-	for _, d := range members {
-		if name := a.ofOwner(byText(d.text), d.owner); a.members[name] == nil || d.added != nil {
-			a.members[name] = d
-		}
-	}
-	return nil
-}
-
-// twinOf returns the additions of the stale documents that an entry succeeds, or nil.
-func (a *attempt) twinOf(e *entry) *additions {
-	if a.twins == nil {
-		return nil
-	}
-	id := byID(a.ownID(e.id, a.file.Name))
-	if twin := a.twins[a.ofOwner(id, e.owner)]; twin != nil || e.former != nil {
-		return twin
-	}
-	text := byText(textHash(e.parsed.Texts()))
-	ownText := a.ofOwner(text, e.owner)
-	twin := cmp.Or(a.twins[id], a.twins[text+id], a.twins[ownText])
-	delete(a.twins, ownText) // many rows may have this text
-	return twin
-}
-
-// additionsFor returns what users have added to the text of an entry. donor is set if a document of a leaving file
-// has that text, and is to be deleted.
-func (a *attempt) additionsFor(e *entry, text string, twin *additions) (added *additions, donor *stored) {
-	id := a.ownID(e.id, a.file.Name)
-	if e.former != nil && !e.isUnrelated {
-		added = e.former.added
-	}
-	added = added.merge(twin)
-	// A row with an id of its own stays the same row, even if its text is that of another one now.
-	if e.former != nil && (e.former.text == text || !a.isNamedAfter(e.id, e.parsed.Path)) {
-		return added, nil
-	}
-	member := a.members[a.ofOwner(byText(text), e.owner)]
-	if member != nil && e.parsed.Path != a.file.Name && a.isNamedAfter(e.id, e.parsed.Path) {
-		if e.former != nil && a.arriving[e.former.text] { // its additions go along with its text
-			return member.added, nil
-		}
-		return member.added.merge(added), nil
-	}
-	for _, file := range a.file.Handover.leaving {
-		names := []string{byID(id), byText(text)}
-		// An earlier reader may have made another text of the same bytes.
-		suffix, isNamed := strings.CutPrefix(e.parsed.First.ID, a.Options.Prefix+a.file.Name)
-		if isNamed && a.file.Handover.isRenamed {
-			names = append(names, byID(a.Options.Prefix+file+suffix))
-		}
-		for _, name := range names {
-			if donor := a.takeDonor(file, name, e.owner); donor != nil {
-				a.claimed[donor] = true
-				return donor.added, donor // the replaced document had another text, which takes its additions along
-			}
-		}
-	}
-	for _, file := range a.file.Handover.lending {
-		if lender := a.takeDonor(file, byText(text), e.owner); lender != nil {
-			return lender.added.merge(added), nil
-		}
-	}
-	return added.merge(a.additionsInCopy(e)), nil
-}
-
-// readCopy sets a.copied.
-func (a *attempt) readCopy(ctx context.Context) error {
+// spareDocuments returns documents of leaving files that may be deleted early, to make room for the entries that a
+// quota has kept out. Their earlier versions come first, and documents with additions last.
+func (a *attempt) spareDocuments() []*stored {
 	h := &a.file.Handover
-	if !h.gives || len(h.lending) == 0 {
-		return nil
+	owners := map[snippet.Owner]bool{}
+	lacksBytes := false
+	for _, e := range a.overQuota {
+		owners[e.owner] = true
+		lacksBytes = lacksBytes || e.refusal.Reason == TooManyBytes
 	}
-	docs := slices.Clone(a.byFile[h.lending[0]].documents())
-	var err error
-	a.copied, err = a.readWords(ctx, slices.DeleteFunc(docs, func(d *stored) bool { return d.added == nil }))
-	return err
+	var earlier, plain, labelled []*stored
+	leaving, _ := a.candidates()
+	for _, f := range leaving {
+		for _, d := range f.docs {
+			switch s := a.successors[d]; {
+			case !a.Sync || !a.OwnersToken && !owners[d.owner]:
+			case s.arrival != nil && s.donor != d:
+				earlier = append(earlier, d)
+			case s.arrival != nil || d.revision > h.spareUpTo || !d.isTracked() || lacksBytes && !h.sparesAll:
+			case d.added == nil:
+				plain = append(plain, d)
+			case h.sparesAll:
+				labelled = append(labelled, d)
+			}
+		}
+	}
+	spare := slices.Concat(earlier, plain, labelled)
+	if len(owners) > 1 || lacksBytes {
+		return spare
+	}
+	return spare[:min(len(spare), len(a.overQuota))]
 }
 
-// additionsInCopy returns the additions that another file has taken along with this one's earlier bytes, if an entry
-// is an edit of their text. The file was then copied, and not renamed.
-func (a *attempt) additionsInCopy(e *entry) *additions {
-	if len(a.copied) == 0 {
-		return nil
-	}
-	file, id := a.file.Handover.lending[0], e.parsed.First.ID
-	if suffix, isNamed := strings.CutPrefix(id, a.Options.Prefix+a.file.Name); isNamed {
-		id = a.Options.Prefix + file + suffix
-	}
-	d := a.takeDonor(file, byID(id), e.owner)
-	if d == nil || !wordsOf(e.parsed.Texts()).isEditOf(a.copied[d.key]) {
-		return nil
-	}
-	return d.added
-}
+// parkedMark follows the id of a parked document's original.
+const parkedMark = "~moving"
 
-// parkedName returns the name under which a file's documents wait for their successor. No real file can have it, so
-// it is missing in every plan, and a later sync finishes an interrupted swap.
+// parkedName returns the name under which a file's documents wait for their successors. No real file can have it, so
+// it is missing in every plan, and a later sync finishes an interrupted one.
 func parkedName(file string) string { return file + "/" }
 
-// park moves the file's documents with additions out of its way. It is atomic for each document.
-func (a *attempt) park(ctx context.Context) (*Refusal, error) {
-	var keys []string
-	for _, d := range a.own {
-		if d.added != nil {
-			keys = append(keys, d.key)
-		}
+func isParked(file string) bool { return strings.HasSuffix(file, "/") }
+
+// mustPark reports whether a text of this file is about to go, although another file may still need it.
+func (a *attempt) mustPark(d *stored) bool {
+	h := &a.file.Handover
+	s := a.successors[d]
+	switch {
+	case s.arrival != nil && s.text == d.text:
+		return false
+	case h.heir != "": // it has failed, or is stored later because the files have swapped their names
+		return a.find(a.byFile[h.heir], sameText, a.traitsOf(d)) == nil
 	}
-	var changes []Change
-	err := a.read(ctx, keys, true, func(doc *Document) {
-		d, fields := newStored(doc), decodeFields(doc.Metadata)
-		o := originIn(fields, d.id(), d.owner)
-		if o.For == "" {
-			o.completeEarlier(doc, fields)
-		}
-		o.File = parkedName(a.file.Name)
-		id := d.id()
-		if a.isNamedAfter(d.plainID(), a.file.Name) {
-			id = files.FitID(id + "~moving")
-		}
-		if o.For != "" {
-			o.For = o.bindingTo(id, d.owner)
-		}
-		if id == d.id() {
-			patch := d.deletion()
-			patch.Patch = reencode(map[string]Origin{OriginField: o})
-			changes = append(changes, patch)
-			return
-		}
-		fields[OriginField] = json.RawMessage(reencode(o))
-		parked := files.NewDocument(id, d.owner, doc.Title, reencode(fields), doc.Texts)
-		parked.First.ExpiresAt = files.OptionalTime(doc.ExpiresAt)
-		changes = append(changes, d.deletion(), Change{Key: a.Options.KeyOf(id, d.owner), Put: parked})
+	// Without a sync, nothing would delete the copy of a row that hasn't moved.
+	return h.parks && d.added != nil && !s.isSure && (a.Sync || a.isAnother && !h.isRenamed)
+}
+
+// park parks the documents that must be. If a quota has no room for their copies, it deletes the originals in the same
+// writes, and returns errOutdated.
+func (a *attempt) park(ctx context.Context) error {
+	if h := &a.file.Handover; h.heir == "" && !h.parks || a.isUnchanged {
+		return nil
+	}
+	going := slices.DeleteFunc(slices.Concat(a.stale, slices.Collect(maps.Keys(a.claimed))), func(d *stored) bool {
+		return d.isUnlisted || !a.mustPark(d)
 	})
-	for n := 0; err == nil && len(changes) > 0; n++ {
-		size := min(len(changes), maxPieceDocuments)
-		if changes[size-1].IsDeletion() { // its put follows
-			size++
-		}
-		var outcome Outcome
-		outcome, err = a.Collection.Write(ctx, Step{Name: a.stepName("park", n), Changes: changes[:size]})
-		if outcome.Refusal != nil {
-			return outcome.Refusal, err
-		}
-		changes = changes[size:]
+	slices.SortFunc(going, func(x, y *stored) int { return strings.Compare(x.key, y.key) })
+	parked := map[string]uint64{}
+	for _, d := range a.byFile[parkedName(a.file.Name)].documents() {
+		parked[d.key] = d.revision
 	}
-	return nil, err
+	size, moves := maxPieceDocuments, false
+	for n := 0; len(going) > 0; n++ {
+		some := going[:min(len(going), size)]
+		step := Step{Name: a.stepName("park", n)}
+		err := a.readLacking(ctx, some, func(*stored) bool { return true }, func(d *stored, doc *Document) {
+			if moves {
+				step.Changes = append(step.Changes, d.deletion())
+			}
+			put := a.parkedCopy(d, doc)
+			key := a.Options.KeyOf(put.First.ID, d.owner)
+			step.Changes = append(step.Changes, Change{Key: key, Revision: parked[key], Put: put})
+		})
+		if err != nil {
+			return err
+		}
+		outcome, err := a.Collection.Write(ctx, step)
+		switch refusal := outcome.Refusal; {
+		case err != nil:
+			return err
+		case refusal.isOutdated() && a.number < maxAttempts:
+			return errOutdated
+		case refusal.isOverQuota() && !moves:
+			moves = true
+		case refusal != nil && refusal.Reason == Invalid && len(some) > 1:
+			size = len(some) / 2 // the documents may be too large for one write
+		case refusal != nil && !a.file.Handover.isForced:
+			return &FileError{fmt.Errorf("keep its earlier text, which may have moved to another file: %w", refusal.Err)}
+		case !outcome.IsReplay:
+			going = going[len(some):]
+		}
+	}
+	if moves && a.number < maxAttempts {
+		return errOutdated
+	}
+	return nil
+}
+
+// parkedCopy returns the document that keeps the text and the additions of d, which has been read again as doc.
+func (a *attempt) parkedCopy(d *stored, doc *Document) *files.Document {
+	fields := decodeFields(doc.Metadata)
+	if fields == nil { // an earlier release may have left no mark
+		fields = map[string]json.RawMessage{}
+	}
+	o := originIn(fields, d.id(), d.owner)
+	if o.For == "" {
+		o.completeEarlier(doc, fields)
+	}
+	id := files.FitID(d.plainID() + parkedMark + shortHash(a.file.Name+d.text, nameHashBytes))
+	o.Place = a.placeFor(a.place, d.owner)
+	o.File = parkedName(a.file.Name)
+	o.For, o.Text, o.Sum, o.earlierOrigin = o.bindingTo(id, d.owner), d.text, "", earlierOrigin{}
+	fields = withoutOrigin(fields)
+	fields[OriginField] = reencode(o)
+	parked := files.NewDocument(id, d.owner, doc.Title, reencode(fields), doc.Texts)
+	parked.First.ExpiresAt = files.OptionalTime(doc.ExpiresAt)
+	return parked
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
 	"path"
 	"slices"
 	"strings"
@@ -48,6 +49,10 @@ type stored struct {
 	hasVector             bool
 	// added is nil if users have added nothing.
 	added *additions
+	// words is nil until readWords sets it.
+	words shingles
+	// isUnlisted is set if the document was found by the id of a file's document, and not by its origin.
+	isUnlisted bool
 	// isGuessed is set if the document records no source, and only its file's name suggests this one.
 	isGuessed bool
 	// earlier is nil unless the origin is missing, or an earlier release has written it.
@@ -63,6 +68,9 @@ func newStored(doc *Document) *stored {
 	}
 	if o.For == "" {
 		d.earlier = new(o.earlierOrigin)
+		if doc.IsEdited {
+			d.earlier.writtenAt = doc.WrittenAt
+		}
 		o.completeEarlier(doc, fields)
 	}
 	d.added = o.additionsTo(fields, doc.ExpiresAt)
@@ -84,8 +92,25 @@ func (d *stored) deletion() Change { return Change{Key: d.key, Owner: d.owner, R
 // storedFile has the documents of one file, in the order of their ids.
 type storedFile struct {
 	docs []*stored
-	// donors is built when it is first needed: see handover.go.
-	donors map[string][]*stored
+	// The other fields are set when they are first needed, by find, labelled and match. A folder's files share them.
+	index         map[clue]map[uint64][]*stored
+	withAdditions []*stored
+	hasTexts      bool
+}
+
+func hasAdditions(d *stored) bool { return d.added != nil }
+
+// labelled returns the documents with additions.
+func (f *storedFile) labelled() []*stored {
+	if f.withAdditions == nil {
+		f.withAdditions = []*stored{}
+		for _, d := range f.docs {
+			if hasAdditions(d) {
+				f.withAdditions = append(f.withAdditions, d)
+			}
+		}
+	}
+	return f.withAdditions
 }
 
 // documents is f.docs, or nil if f is.
@@ -240,6 +265,19 @@ func (s *Source) read(ctx context.Context, keys []string, withTexts bool, use fu
 		return nil
 	}
 	return s.Collection.Read(ctx, keys, withTexts, use)
+}
+
+// readLacking reads the documents that lack something again, with their texts, and calls use for those that exist.
+func (s *Source) readLacking(
+	ctx context.Context, docs []*stored, lacks func(*stored) bool, use func(*stored, *Document),
+) error {
+	byKey := map[string]*stored{}
+	for _, d := range docs {
+		if lacks(d) {
+			byKey[d.key] = d
+		}
+	}
+	return s.read(ctx, slices.Collect(maps.Keys(byKey)), true, func(doc *Document) { use(byKey[doc.Key], doc) })
 }
 
 func ownerName(owner snippet.Owner) string {

@@ -131,7 +131,7 @@ func (s *Source) Mark(doc *files.Document, file string) {
 func (a *attempt) planChanges(e *entry) {
 	_, isRepeated := a.repeated[e.position]
 	hasSum := e.position == a.sumAt && a.sum != ""
-	twin := a.twinOf(e)
+	twin := e.arrival.additions(e.former)
 	if isRepeated || a.isUnchanged && !e.isCurrent || e.isCurrent && !a.needsOrigin(e) && !hasSum && twin == nil {
 		return
 	}
@@ -171,13 +171,14 @@ func (a *attempt) planChanges(e *entry) {
 		return
 	}
 	e.isReplacing = e.former != nil && e.former.text != origin.Text
-	added, donor := a.additionsFor(e, origin.Text, twin)
-	if donor != nil && put.Bytes <= maxSharedBytes {
+	switch donor := cmp.Or(e.arrival, &arrival{}).donor; {
+	case donor == nil || e.former != nil && e.former.key == donor.key:
+	case put.Bytes <= maxSharedBytes:
 		e.changes = append(e.changes, donor.deletion())
-	} else if donor != nil {
+	default:
 		a.stale = append(a.stale, donor)
 	}
-	put.First.ExpiresAt = files.OptionalTime(added.giveTo(fields, put.ExpiresAt()))
+	put.First.ExpiresAt = files.OptionalTime(a.additionsFor(e).giveTo(fields, put.ExpiresAt()))
 	fields[OriginField] = reencode(origin)
 	put.First.Metadata = reencode(fields)
 	change.Put = &put

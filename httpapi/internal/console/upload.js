@@ -104,18 +104,15 @@ export class Upload {
     const single = [...files.keys()].filter((path) => !folderOf(path)).map((path) => ({ path }));
     const sends = [...single, ...plans.flatMap(({ send }) => send)].filter(({ path }) => files.has(path));
     /** @param {Send} send */
-    const parametersOf = ({ path, takes_over }) => ({
-      ...this.#parameters.get(path),
-      ...files.get(path),
-      takes_over: sync ? takes_over : undefined,
-    });
+    const parametersOf = ({ path, takes_over }) => ({ ...this.#parameters.get(path), ...files.get(path), takes_over });
     /** @param {Send} send */
     const dryRun = (send) => this.#upload(send.path, { ...parametersOf(send), dry_run: "true" });
 
     /** @type {Map<string, FileResult | Failure>} */
     const trials = new Map();
     await this.#each("Checking", isNew ? [] : sends, async (send) => void trials.set(send.path, await dryRun(send)));
-    const missing = plans.flatMap((plan) => plan.missing);
+    // A name that ends with a slash stands for rows that a file gives up, which its trial names.
+    const missing = plans.flatMap((plan) => plan.missing).filter((path) => !path.endsWith("/"));
     const doomed = sync ? missing.filter((path) => !this.#agreed.has(path)) : [];
     const isDoubtful = plans.some((plan) => plan.force);
     if (!(await agreesTo(trials, doomed, isDoubtful))) return false;
@@ -126,12 +123,7 @@ export class Upload {
     for (const path of missing) this.missing.add(path);
     this.#recordUnsent(files, sends, new Set(plans.flatMap(({ unknown }) => unknown)));
     await this.#each("Importing", sends, async (send) => {
-      let trial = trials.get(send.path);
-      // An earlier file may have moved what was in the way, as when this one's former text has got a new name.
-      if (trial instanceof Failure && trial.code === "source_conflict") {
-        const again = await dryRun(send);
-        if (await agreesTo(new Map([[send.path, again]]), [], false)) trial = again;
-      }
+      const trial = trials.get(send.path);
       // What a refused file would replace is unknown, so it isn't sent.
       this.#record(send.path, trial instanceof Failure ? trial : await this.#upload(send.path, parametersOf(send)));
     });

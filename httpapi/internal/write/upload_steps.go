@@ -89,7 +89,7 @@ func (u *upload) proposalOf(ctx context.Context, step store.Step) (*Proposal, er
 		operations = append(operations, u.placeholder(step))
 	}
 	for _, c := range step.Changes {
-		operations = append(operations, operationOf(c))
+		operations = append(operations, c.Operation())
 	}
 	b := u.o.NewBuilder(ctx)
 	mutations := make([]*command.Mutation, len(operations))
@@ -106,26 +106,6 @@ func (u *upload) proposalOf(ctx context.Context, step store.Step) (*Proposal, er
 	}
 	p.command.Idempotency = u.stepKey(step)
 	return p, nil
-}
-
-func operationOf(c store.Change) wire.Operation {
-	o := wire.Operation{ID: snippet.Key(c.Key).ID(), IfRevision: c.Revision, IfAbsent: c.Revision == 0}
-	switch {
-	case c.Put != nil:
-		o.Op = wire.OpPutDoc
-		o.Doc = new(c.Put.Whole())
-		return o
-	case c.Patch != nil:
-		o.Op = wire.OpPatchDoc
-		o.Patch = &wire.DocumentPatch{Metadata: c.Patch}
-		if !c.ExpiresAt.IsZero() {
-			o.Patch.ExpiresAt = wire.ExpiresAt(c.ExpiresAt)
-		}
-	default:
-		o.Op = wire.OpDeleteDoc
-	}
-	o.Owner = files.OptionalOwner(c.Owner).OrAny()
-	return o
 }
 
 // placeholder returns an operation without effect. A key is stored in the shard of its command's first operation, so

@@ -37,7 +37,6 @@ func (j *Job) compareSettings(ctx context.Context, file string) error {
 		fmt.Fprintf(j.Stderr, "warning: the collection's settings are not compared with the export's: %s\n", err)
 		return nil
 	}
-	stored.IDs = cmp.Or(stored.IDs, wire.IDsGlobal) // the oldest releases lack the setting
 	j.warnOfDifferences(exported, stored)
 	if !j.OnlyMissing || j.Force {
 		return nil

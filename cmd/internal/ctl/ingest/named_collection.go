@@ -53,7 +53,7 @@ func (c *runCollection) List(ctx context.Context, filter []byte, owner snippet.O
 	if err := c.probe(ctx); err != nil || c.isEmpty {
 		return err
 	}
-	query := client.ListQuery{Limit: snippet.MaxPage}
+	query := client.ListQuery{Limit: snippet.MaxPage, WithSavedAt: true}
 	query.Match = string(filter)
 	query.Owner = files.OptionalOwner(owner).OrAny()
 	return c.list(ctx, query, func(doc *wire.Document) { c.pass(doc, use) })
@@ -63,6 +63,7 @@ func (c *runCollection) pass(doc *wire.Document, use func(*store.Document)) {
 	stored := &store.Document{
 		Key: c.key(doc), Owner: snippet.Owner(*cmp.Or(doc.Owner, &wire.Owner{})), Title: doc.Title,
 		Metadata: doc.Metadata, Revision: doc.Revision, IsEdited: !doc.UpdatedAt.Equal(doc.CreatedAt.Time),
+		WrittenAt: cmp.Or(doc.RenewedAt, &doc.CreatedAt).Time,
 	}
 	if doc.ExpiresAt != nil {
 		stored.ExpiresAt = doc.ExpiresAt.Time
@@ -92,7 +93,7 @@ func (c *runCollection) Write(ctx context.Context, step store.Step) (store.Outco
 			}
 			step.Changes[i].Put = put
 		}
-		operations = append(operations, operationOf(step.Changes[i]))
+		operations = append(operations, step.Changes[i].Operation())
 	}
 	var err error
 	if first := step.Changes[0]; len(operations) == 1 && first.Put != nil && len(first.Put.Rest) > 0 {
@@ -139,26 +140,6 @@ func (c *runCollection) pretend(changes []store.Change) {
 			fmt.Fprintln(c.stderr, "would delete "+describeKey(change.Key))
 		}
 	}
-}
-
-func operationOf(c store.Change) wire.Operation {
-	o := wire.Operation{ID: snippet.DocumentID(c.Key), IfRevision: c.Revision, IfAbsent: c.Revision == 0}
-	switch {
-	case c.Put != nil:
-		o.Op = wire.OpPutDoc
-		o.Doc = new(c.Put.Whole())
-		return o
-	case c.Patch != nil:
-		o.Op = wire.OpPatchDoc
-		o.Patch = &wire.DocumentPatch{Metadata: c.Patch}
-		if !c.ExpiresAt.IsZero() {
-			o.Patch.ExpiresAt = wire.ExpiresAt(c.ExpiresAt)
-		}
-	default:
-		o.Op = wire.OpDeleteDoc
-	}
-	o.Owner = files.OptionalOwner(c.Owner).OrAny()
-	return o
 }
 
 func reasonOf(refusal error) store.Reason {

@@ -64,7 +64,7 @@ func lookalikeScenarios(run func(name string, test func(f *foldertest.Folder))) 
 		f.Patch("a.zip/d.md", `{"tag":"D"}`)
 		f.Write("a.zip", zipOf(f.T, "a.md", "B", "b.md", "A", "c.md", "New", "d.md", "C", "e.md", "D"))
 		f.Run("5 0 0 0", "--sync")
-		f.WantField("tag", `a.zip/b.md="A" a.zip/c.md="C" a.zip/d.md="C" a.zip/e.md="D"`)
+		f.WantField("tag", `a.zip/b.md="A" a.zip/d.md="C" a.zip/e.md="D"`)
 	})
 
 	run("an added expiry follows the files of an earlier release that swap their names", func(f *foldertest.Folder) {

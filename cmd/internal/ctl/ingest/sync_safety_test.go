@@ -32,6 +32,7 @@ func TestSyncDeletesOnlyWhatIsGone(t *testing.T) {
 			}
 			syncScenarios(isUpload, run)
 			lookalikeScenarios(run)
+			movedTextScenarios(isUpload, run)
 		})
 	}
 }
@@ -236,15 +237,27 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Quota(`"documents":4`)
 		f.Write("a.md", "", "e.md", "E", "b.md", "Edited")
 		f.Run("2 2 1 0", asOwner...)
-		f.Write("b.md", "", "c.md", "", "f.md", "F", "g.md", "G") // either may be the new version of a missing file
-		f.Run("0 2 0 2", asOwner...)
-		f.Run("2 2 2 0", append([]string{"--force"}, asOwner...)...)
+		f.Write("b.md", "", "c.md", "", "f.md", "F", "g.md", "G")
+		f.Run("2 2 2 0", asOwner...)
 		f.Want("d.md=D e.md=E f.md=F g.md=G")
 
 		f.Patch("d.md", `{"tag":1}`)
-		f.Write("d.md", "", "h.md", "H")
-		f.Run("0 3 0 1", asOwner...)
+		f.Write("d.md", "", "h.md", "H", "i.md", "I") // there is no room for both, and either may be its new version
+		f.Run("0 3 0 2", asOwner...)
 		f.WantField("tag", "d.md=1")
+		f.Write("i.md", "")
+		f.Run("1 3 1 0", asOwner...)
+	})
+
+	run("a forced sync replaces many files at the quota", func(f *foldertest.Folder) {
+		f.Notes("old/%d.md", 45)
+		f.Run("45 0 0 0", asOwner...)
+		f.Quota(`"documents":45`)
+		f.Write("old", "")
+		for i := range 45 {
+			f.Write(fmt.Sprintf("new/%d.md", i), fmt.Sprint("Another ", i))
+		}
+		f.Run("45 0 45 0", append([]string{"--force"}, asOwner...)...)
 	})
 
 	run("a large rename at the quota breaks off", func(f *foldertest.Folder) {
@@ -302,15 +315,6 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Write("old.md", "February", "log.md", "January")
 		f.Run("2 1 2 0", "--sync")
 		f.WantField("tag", "final.md=1 log.md=3")
-	})
-
-	run("a file waits for the one that has taken its text", func(f *foldertest.Folder) {
-		f.Write("log.md", "January")
-		f.Run("1 0 0 0", "--sync")
-		f.Request("PUT", "/docs/old.md", `{"content":"Typed"}`)
-		f.Write("old.md", "January", "log.md", "February")
-		f.Run("0 0 0 2", "--sync")
-		f.Want("log.md=January old.md=Typed")
 	})
 
 	run("added metadata doesn't go to another row", func(f *foldertest.Folder) {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -20,7 +21,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Upload is an Importer that stores the folder as the clients do: by uploads, and with --sync through the route sync.
+// Upload is an Importer that stores the folder as the clients do: by uploads, after a plan from the route sync.
 // Its report counts no unchanged documents, which a node doesn't tell.
 func Upload(f *Folder, args ...string) Result {
 	f.T.Helper()
@@ -54,7 +55,6 @@ func Upload(f *Folder, args ...string) Result {
 			data[file.Path] = f.read(file)
 			hash := fmt.Sprintf("%x", sha256.Sum256(data[file.Path]))
 			in.Files = append(in.Files, wire.SyncFile{Path: file.Path, SHA256: hash})
-			plan.Send = append(plan.Send, wire.FileToSend{Path: file.Path})
 		}
 	}
 	u := &uploads{Folder: f, before: f.Documents()}
@@ -62,9 +62,16 @@ func Upload(f *Folder, args ...string) Result {
 		plan, _, err = cl.SyncFolder(f.T.Context(), f.Collection, common, in)
 		return err
 	}
-	if common.Sync {
-		if err := compare(); err != nil {
-			return u.result(err)
+	if !common.Sync { // no file counts as missing
+		in.Failed = []string{"."}
+	}
+	if err := compare(); err != nil {
+		return u.result(err)
+	}
+	for _, file := range in.Files {
+		isPlanned := func(send wire.FileToSend) bool { return send.Path == file.Path }
+		if !common.Sync && !slices.ContainsFunc(plan.Send, isPlanned) {
+			plan.Send = append(plan.Send, wire.FileToSend{Path: file.Path})
 		}
 	}
 	for _, send := range plan.Send {
