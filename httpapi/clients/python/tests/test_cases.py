@@ -309,7 +309,7 @@ def test_a_wait_follows_the_progress(
     use_clock(nodes, monkeypatch)
     begin = nodes.now
     result = {"id": "n1", "revision": 7, "status": 200, "results": [], "name": "notes", "embedder": "local"}
-    result |= {"documents": 1, "snippets": 0, "ids": ["n1"]}
+    result |= {"documents": 1, "snippets": 0, "ids": ["n1"], "send": []}
 
     def answer(request: httpx.Request) -> httpx.Response:
         if request.method == "GET":

@@ -47,20 +47,20 @@ async function putFolder(scope, folder, options) {
     const headers = { "X-Snipdb-Folder": encodeURI((0, folder_js_1.sourceOf)(folder)) };
     if (sync && !common.has("source"))
         common.set("source", (0, folder_js_1.sourceOf)(folder));
-    const listing = sync ? await (0, folder_js_1.describe)(paths, stored.skipped) : { failed: ([]) };
+    const listing = await (0, folder_js_1.describe)(paths, stored.skipped);
     const fields = new Map();
     if (typeof metadata === "function")
         for (const name of paths.keys())
             fields.set(name, (0, values_js_1.jsonOf)((await metadata(name)) ?? {}, "metadata"));
-    if ("files" in listing)
-        for (const file of listing.files)
-            Object.assign(file, { metadata: fields.get(file.path) });
-    const compare = async (deletion) => {
-        const body = JSON.stringify({ ...listing, force, ...deletion });
-        const request = { path: `${scope.path}/sync`, query: common, body, headers, timeout, signal };
+    for (const file of listing.files)
+        Object.assign(file, { metadata: fields.get(file.path) });
+    const compare = async (more) => {
+        const body = JSON.stringify({ ...listing, force, ...more });
+        const query = new URLSearchParams({ source: (0, folder_js_1.sourceOf)(folder), ...Object.fromEntries(common) });
+        const request = { path: `${scope.path}/sync`, query, body, headers, timeout, signal };
         return (await scope.settings.write({ method: "POST", slow: true, divisible: true, ...request })).body;
     };
-    let plan = sync ? await compare() : { send: [...paths.keys()].map((path) => ({ path })) };
+    let plan = await (sync ? compare() : withAllFiles(compare({ failed: ["."] }), paths.keys()));
     for (const name of plan.unknown ?? [])
         stored.skipped.set(name, "its format is unknown");
     for (const name of plan.postponed ?? [])
@@ -119,6 +119,16 @@ async function putFolder(scope, folder, options) {
     if (errors.length > 0)
         throw new errors_js_1.PutManyError(errors, errors.length, stored.documents + stored.deleted > 0);
     return stored;
+}
+async function withAllFiles(comparison, paths) {
+    const plan = await comparison.catch((error) => {
+        if (!(0, folder_js_1.refusesFile)(error))
+            throw error;
+        return ({ send: [] });
+    });
+    const planned = new Set(plan.send.map(({ path }) => path));
+    const others = [...paths].filter((path) => !planned.has(path));
+    return { send: [...plan.send, ...others.map((path) => ({ path }))] };
 }
 function imposed(scope, { owner, metadata, expiresAt, idPrefix, encoding, source }) {
     const query = (0, conditions_js_1.queryOf)({}, (0, documents_js_1.writtenOwner)(owner, scope));
