@@ -26,8 +26,10 @@ import (
 // It doesn't pass on the expiry, which would delete it.
 
 const (
-	// Texts are alike from this similarity on, and nearly equal from the next. In the same place, less shows an edit.
-	minAlike, minNearlyEqual, minEditInPlace = 0.6, 0.8, 0.4
+	// From these similarities on, two texts are alike, or nearly equal.
+	minAlike, minNearlyEqual = 0.6, 0.8
+	// For two texts in the same place, these suggest an edit, or show one.
+	minRelated, minEditInPlace = 0.2, 0.4
 	// fewShingles is what one word adds to a text. Rows that differ in no more may be versions of each other.
 	fewShingles = 3
 	// minSharedAlone is what a text must share with another if no further documents show what is boilerplate.
@@ -36,6 +38,8 @@ const (
 	sampleSize = 16
 	// maxCompared bounds the texts that rule 3 reads from other files or finds in this one, and maxPairs its pairs.
 	maxCompared, maxPairs = 10_000, 250_000
+	// maxComparedWithNote leaves out a large table for a note, because a folder may have thousands of new notes.
+	maxComparedWithNote = 20
 )
 
 // clue says what two texts have in common.
@@ -380,7 +384,8 @@ func (m *matcher) matchAlike(ctx context.Context) error {
 	}
 	var others []*stored
 	for _, f := range m.files()[1:] {
-		if len(others)+len(f.labelled()) <= maxCompared {
+		isComparable := !files.IsOneDocument(m.file.Name) || len(f.labelled()) <= maxComparedWithNote
+		if isComparable && len(others)+len(f.labelled()) <= maxCompared {
 			others = append(others, slices.DeleteFunc(slices.Clone(f.labelled()), isTaken)...)
 		}
 	}
@@ -517,8 +522,9 @@ func (m *matcher) bindInPlace(r *arrival, d *stored, isEnclosed bool) {
 		return
 	}
 	before, now := d.words.without(m.boilerplate), r.words.without(m.boilerplate)
-	isSure := r.words != nil && before.similarity(now) >= minEditInPlace
-	isUnrelated := !isEnclosed && min(len(before), len(now)) > fewShingles && !before.isWithin(now)
+	hasGrown := len(before) > fewShingles && before.isWithin(now)
+	isSure := r.words != nil && (hasGrown || before.similarity(now) >= minEditInPlace)
+	isUnrelated := !isEnclosed && min(len(before), len(now)) > fewShingles && before.similarity(now) < minRelated
 	if isSure || !isUnrelated {
 		m.bind(r, d, isSure)
 	}

@@ -74,6 +74,9 @@ func (s shingles) isWithin(other shingles) bool {
 }
 
 func (s shingles) without(other shingles) shingles {
+	if len(other) == 0 {
+		return s
+	}
 	return slices.DeleteFunc(slices.Clone(s), other.has)
 }
 

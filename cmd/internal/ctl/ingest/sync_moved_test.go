@@ -114,6 +114,11 @@ func movedTextScenarios(isUpload bool, run func(name string, test func(f *folder
 		wantExpiring(f, "") // the last word may be another row too
 		f.Has("fourth", 0)
 		f.Has(salaries, 0)
+
+		label(f, "t.csv:2")
+		f.Write("t.csv", tableOf(pumps, "Bicycles may now stand beside the gate"))
+		succeed(f, "--sync")
+		f.WantField("tag", `t.csv:2="t.csv:2" u.csv:2="u.csv:2"`)
 	})
 
 	for _, labelled := range [][]string{{"1"}, {"b.csv#1"}, {"1", "b.csv#1"}} {
