@@ -106,7 +106,7 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
   const renamed = { "old.md": "The old plan.", "plan.md": "The new plan.", "x.md": "Why.", "y.md": "Ex." };
   await choose("docs", renamed, { sync: true });
   await start();
-  await agree("docs/plan.md");
+  await agree("Replaces 1 document: docs/plan.md");
   assert.doesNotMatch(await finish(), /would replace/);
   const texts = await Promise.all(["old", "plan", "x", "y"].map((name) => textOf(`docs/${name}.md`)));
   assert.deepEqual(texts, ["The old plan.", "The new plan.", "Why.", "Ex."]);
