@@ -197,6 +197,22 @@ func TestABatchThatRecreatesItsCollectionGivesItTheDefaultEmbedder(t *testing.T)
 	})
 }
 
+func TestABatchThatDeletesBeforeItPutsCreatesItsCollection(t *testing.T) {
+	for _, deletion := range []string{
+		`{"op":"delete_doc","id":"draft","missing_ok":true}`,
+		`{"op":"delete_owner","owner":{"type":"user","id":"ana"}}`,
+		`{"op":"delete_collection"}`,
+	} {
+		atBothLevels(t, func(t *testing.T, n *node) {
+			n.want(t, 200, nil, "POST", notes+"/batch",
+				`{"operations":[`+deletion+`,{"op":"put_doc","id":"a","doc":{"content":"a"}}]}`)
+			if got := n.embedder(t); got != "e" && !n.upgrading {
+				t.Errorf("after %s, the embedder is %q", deletion, got)
+			}
+		})
+	}
+}
+
 func TestACollectionThatAnotherWriteCreatesFirstGetsNoEmbedder(t *testing.T) {
 	const ofB = `{"snippets":[{"content":"x","vector":[1,0,0],"model":"b","embedded_by":"embedder"}]}`
 	for path, body := range map[string]string{"": `{"analyzer":"german"}`, "/docs/d": ofB} {

@@ -2,6 +2,7 @@ package write
 
 import (
 	"context"
+	"slices"
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -17,17 +18,28 @@ func (o *Operation) applyDefaultEmbedder(ctx context.Context, p *Proposal) error
 	if o.w.node.Level() < command.DefaultEmbedderLevel {
 		return o.checkAndSetDefaultEmbedder(ctx, p)
 	}
+	mutations := p.command.Mutations()
 	mayBeMissing := true
-	for _, m := range p.command.Mutations() {
+	for _, m := range mutations {
 		if mayBeMissing && takesDefaultEmbedder(m) {
 			dimension := uint32(o.w.opts.Embedders.Dimensions(name))
 			m.DefaultEmbedder = &command.DefaultEmbedder{Name: name, Dimension: dimension}
 		}
-		puts := m.GetPutDocument() != nil || m.GetPutCollection() != nil
-		mayBeMissing = mayBeMissing && !puts || m.GetDeleteCollection() != nil
+		mayBeMissing = mayBeMissing && !isPut(m) || m.GetDeleteCollection() != nil
 	}
-	return nil
+	first := slices.IndexFunc(mutations, takesDefaultEmbedder)
+	if first < 0 || isPut(mutations[0]) || mutations[first].GetPutDocument() == nil {
+		return nil
+	}
+	// The batch puts a document, but begins with a mutation that a missing collection would fail, such as a deletion.
+	if coll, err := o.w.localCollection(ctx, p); err != nil || coll != nil {
+		return err
+	}
+	return o.createCollection(ctx, p, contract.Consistency{Level: contract.Local})
 }
+
+// isPut reports whether a mutation is of a kind that creates a missing collection.
+func isPut(m *command.Mutation) bool { return m.GetPutDocument() != nil || m.GetPutCollection() != nil }
 
 func (w *Writer) setDefaultEmbedder(put *command.PutCollection) {
 	put.Embedder = new(w.opts.DefaultEmbedder)
