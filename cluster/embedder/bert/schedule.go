@@ -2,6 +2,7 @@ package bert
 
 import (
 	"context"
+	"math"
 	"runtime"
 	"sync/atomic"
 
@@ -32,6 +33,9 @@ const (
 	// backgroundNice is added to the nice value of Background work. Linux then gives it a tenth of a CPU that another
 	// thread wants. With SCHED_IDLE, a busy machine would embed next to nothing.
 	backgroundNice = 10
+	// quotaShare is how much of a CPU quota the process may use before Background work pauses. The rest lets a search
+	// end before the quota does.
+	quotaShare = 0.95
 	// passTokens is the most tokens in a forward pass, unless a single text has more. Each pass reads all weights from
 	// memory, so short texts are faster together. Longer passes gain nothing, and delay cancellation and other calls.
 	passTokens = 256
@@ -45,7 +49,13 @@ var (
 	sharedCPUs      = fair.NewSemaphore(fair.Limits{Capacity: int64(runtime.GOMAXPROCS(0))})
 	// rerankings counts the rerankings that are running.
 	rerankings atomic.Int64
+	// cpuQuota has the bits of SetCPUQuota's argument.
+	cpuQuota atomic.Uint64
 )
+
+// SetCPUQuota makes Background work stay within the number of CPUs to which a container limits the process, and leave
+// to other work what that needs. 0 means no limit.
+func SetCPUQuota(cpus float64) { cpuQuota.Store(math.Float64bits(cpus)) }
 
 // run is network.forward for any number of texts. use may be called concurrently. When the context ends, run returns
 // its error as soon as the passes that have started have stopped.

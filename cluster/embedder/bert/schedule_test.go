@@ -138,3 +138,17 @@ func TestAQueryDoesNotWaitForAReranking(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyABacklogPausesToStayWithinACPUQuota(t *testing.T) {
+	SetCPUQuota(1e-8) // a pass of microseconds then takes minutes
+	defer SetCPUQuota(0)
+	e := load(t, berttest.Encoder(1))
+	if _, err := e.Embed(t.Context(), Interactive, letters(60)); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if _, err := e.Embed(ctx, Background, letters(60)); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the backlog has ignored the quota: %v", err)
+	}
+}

@@ -2,6 +2,7 @@
 package cgroup
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -13,15 +14,48 @@ import (
 // MemoryLimit returns the lowest memory limit of the process's group and its ancestors, in cgroup v1 or v2; 0 if there
 // is no limit. root is the folder that has proc and sys, which is "/" except in tests.
 func MemoryLimit(root string) uint64 {
+	lowest := uint64(math.MaxUint64)
+	for _, folder := range folders(root, "memory") {
+		// Above memory.high, the kernel makes a process so slow that it loses its leadership.
+		for _, file := range []string{"memory.max", "memory.high", "memory.limit_in_bytes"} {
+			lowest = min(lowest, read(filepath.Join(folder, file)))
+		}
+	}
+	if lowest >= math.MaxInt64/2 {
+		return 0 // version 1 has a huge number for no limit
+	}
+	return lowest
+}
+
+// CPUQuota is MemoryLimit for the number of CPUs that the process may use on average.
+func CPUQuota(root string) (cpus float64) {
+	for _, folder := range folders(root, "cpu") {
+		// Version 2 has the quota and the period in the first file, and version 1 in the other two.
+		var text []byte
+		for _, file := range []string{"cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"} {
+			content, _ := os.ReadFile(filepath.Join(folder, file))
+			text = append(text, content...)
+		}
+		var quota, period float64
+		_, err := fmt.Sscan(string(text), &quota, &period)
+		isLimited := err == nil && quota > 0 // otherwise it is "max" or -1
+		if isLimited && (cpus == 0 || quota/period < cpus) {
+			cpus = quota / period
+		}
+	}
+	return cpus
+}
+
+// folders returns the folders of the process's group and its ancestors, in version 2 and for a controller of version 1.
+func folders(root, controller string) (list []string) {
 	groups, err := os.ReadFile(filepath.Join(root, "proc/self/cgroup"))
 	if err != nil {
-		return 0
+		return nil
 	}
 	mounts, err := os.ReadFile(filepath.Join(root, "proc/self/mountinfo"))
 	if err != nil {
-		return 0
+		return nil
 	}
-	lowest := uint64(math.MaxUint64)
 	for line := range strings.Lines(string(mounts)) {
 		// 41 36 0:37 /shown/group /mount/point rw shared:9 - cgroup cgroup rw,memory
 		before, after, _ := strings.Cut(line, " - ")
@@ -34,36 +68,28 @@ func MemoryLimit(root string) uint64 {
 		mountPoint := mount[4]
 		fsType := fileSystem[0]
 		options := strings.Split(fileSystem[2], ",")
-		var files []string
-		controller := ""
+		var own string
 		switch {
 		case fsType == "cgroup2":
-			// Above memory.high, the kernel makes a process so slow that it loses its leadership.
-			files = []string{"memory.max", "memory.high"}
-		case fsType == "cgroup" && slices.Contains(options, "memory"):
-			files = []string{"memory.limit_in_bytes"}
-			controller = "memory"
+			own = groupOf(string(groups), "")
+		case fsType == "cgroup" && slices.Contains(options, controller):
+			own = groupOf(string(groups), controller)
 		default:
 			continue
 		}
-		group, err := filepath.Rel(mountedGroup, groupOf(string(groups), controller))
+		group, err := filepath.Rel(mountedGroup, own)
 		if err != nil || strings.HasPrefix(group, "..") {
 			group = "." // a container sees no more than its own group
 		}
 		// A group's limit also applies to the groups below it, so walk up to the mount point.
 		for ; ; group = filepath.Dir(group) {
-			for _, file := range files {
-				lowest = min(lowest, read(filepath.Join(root, mountPoint, group, file)))
-			}
+			list = append(list, filepath.Join(root, mountPoint, group))
 			if group == "." {
 				break
 			}
 		}
 	}
-	if lowest >= math.MaxInt64/2 {
-		return 0 // version 1 has a huge number for no limit
-	}
-	return lowest
+	return list
 }
 
 // groupOf returns the process's group for a controller of version 1, or in version 2 for "".

@@ -47,21 +47,7 @@ func TestMemoryLimit(t *testing.T) {
 		{"no groups", "", "", nil, 0},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			root := t.TempDir()
-			write := func(name, text string) {
-				name = filepath.Join(root, name)
-				if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
-			write("proc/self/cgroup", row.group)
-			write("proc/self/mountinfo", "22 1 8:1 / / rw - ext4 /dev/sda1 rw\n"+row.mounts)
-			for name, text := range row.files {
-				write("sys/fs/cgroup/"+name, text)
-			}
+			root := writeRoot(t, row.group, row.mounts, row.files)
 			if got := MemoryLimit(root); got != row.want {
 				t.Errorf("the limit is %d, want %d", got, row.want)
 			}
@@ -69,5 +55,45 @@ func TestMemoryLimit(t *testing.T) {
 	}
 	if got := MemoryLimit(t.TempDir()); got != 0 {
 		t.Errorf("without proc, the limit is %d", got)
+	}
+}
+
+// writeRoot returns a folder with proc and sys. files are below /sys/fs/cgroup.
+func writeRoot(t *testing.T, group, mounts string, files map[string]string) string {
+	root := t.TempDir()
+	write := func(name, text string) {
+		name = filepath.Join(root, name)
+		if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("proc/self/cgroup", group)
+	write("proc/self/mountinfo", "22 1 8:1 / / rw - ext4 /dev/sda1 rw\n"+mounts)
+	for name, text := range files {
+		write("sys/fs/cgroup/"+name, text)
+	}
+	return root
+}
+
+func TestCPUQuota(t *testing.T) {
+	for _, row := range []struct {
+		name, group, mounts string
+		files               map[string]string
+		want                float64
+	}{
+		{"a container", "0::/\n", v2, map[string]string{"cpu.max": "30000 100000\n"}, 0.3},
+		{"no quota", "0::/\n", v2, map[string]string{"cpu.max": "max 100000\n"}, 0},
+		{"a slice that is smaller than its unit", "0::/a/b\n", v2,
+			map[string]string{"a/b/cpu.max": "400000 100000\n", "a/cpu.max": "100000 50000\n"}, 2},
+		{"version 1", "5:cpu,cpuacct:/a\n4:memory:/b\n0::/\n", hybrid, map[string]string{
+			"cpu/a/cpu.cfs_quota_us": "150000\n", "cpu/a/cpu.cfs_period_us": "100000\n",
+			"cpu/cpu.cfs_quota_us": "-1\n", "cpu/cpu.cfs_period_us": "100000\n"}, 1.5},
+	} {
+		if got := CPUQuota(writeRoot(t, row.group, row.mounts, row.files)); got != row.want {
+			t.Errorf("%s: the quota is %v, want %v", row.name, got, row.want)
+		}
 	}
 }
