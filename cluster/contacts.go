@@ -18,12 +18,23 @@ type contacts struct {
 	log     *slog.Logger
 	timeout time.Duration // how long a node may be silent before it is logged
 
-	mu     sync.Mutex // guards silent
+	mu     sync.Mutex // guards the maps
 	silent map[raft.ServerID]*silentNode
+	// answered has the end of each node's last call, if that has succeeded.
+	answered map[raft.ServerID]time.Time
 }
 
 func newContacts(log *slog.Logger, timeout time.Duration) *contacts {
-	return &contacts{log: log, timeout: timeout, silent: map[raft.ServerID]*silentNode{}}
+	return &contacts{
+		log: log, timeout: timeout, silent: map[raft.ServerID]*silentNode{}, answered: map[raft.ServerID]time.Time{},
+	}
+}
+
+// answers reports whether a node has answered within a few heartbeats. A call to a frozen node fails only much later.
+func (c *contacts) answers(id raft.ServerID, now time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return now.Sub(c.answered[id]) < c.timeout/2
 }
 
 type silentNode struct {
@@ -47,8 +58,10 @@ func (c *contacts) called(id raft.ServerID, start, now time.Time, err error) {
 				"silent_for", now.Sub(s.since).Round(time.Millisecond).String(), "failed_calls", s.calls)
 		}
 		delete(c.silent, id)
+		c.answered[id] = now
 		return
 	}
+	delete(c.answered, id)
 	if s == nil {
 		s = &silentNode{since: start}
 		c.silent[id] = s

@@ -114,6 +114,20 @@ func TestRepeatedLinesAreCounted(t *testing.T) {
 	}
 }
 
+func TestANodeAnswersOnlyWhileItsCallsSucceed(t *testing.T) {
+	c := newContacts(slog.New(slog.DiscardHandler), time.Second)
+	now := time.Now()
+	c.called("frozen", now, now, nil)
+	c.called("killed", now, now, nil)
+	c.called("killed", now, now, errors.New("connection refused"))
+	if !c.answers("frozen", now.Add(100*time.Millisecond)) {
+		t.Error("a node counts as silent between two heartbeats")
+	}
+	if c.answers("frozen", now.Add(time.Second)) || c.answers("killed", now) || c.answers("new", now) {
+		t.Error("a silent node counts as answering")
+	}
+}
+
 // A node that is away for an hour is logged twice, a call that fails now and then never.
 func TestASilentNodeIsLoggedOnce(t *testing.T) {
 	var out bytes.Buffer

@@ -15,6 +15,8 @@
 //   - scan.go: finds the snippets without a vector.
 //   - backlog.go: queues them by owner, and forms batches.
 //   - batch.go: embeds a batch, and proposes its vectors.
+//   - cache.go: reuses the vectors of equal inputs.
+//   - loans.go, helper.go: let the other nodes embed batches.
 //   - retry.go: retries, bisects or gives up a batch that has failed.
 //   - compose.go: finds the vectors that earlier releases made of decomposed text.
 //   - progress.go, metrics.go: what users and operators see of this.

@@ -21,6 +21,11 @@ const comparedTexts = 5
 func (e *Embedders) VectorsDiffer(
 	ctx context.Context, view snippet.Reader, c *snippet.Collection,
 ) (bool, error) {
+	// The fingerprints of a local model prove more than a sample, and can't time out.
+	m, recorded := e.models[c.Embedder], parseModelName(c.Model)
+	if m != nil && m.local != nil && recorded.settings != "" && m.fits(c) == nil {
+		return false, nil
+	}
 	for _, order := range []snippet.Order{snippet.ByUpdated, snippet.ByUpdatedDesc} {
 		sample, err := sampleVectors(ctx, view, c, order)
 		if err != nil {

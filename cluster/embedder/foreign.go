@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -40,9 +41,17 @@ func (e *Embedders) Similarities(
 		}
 		made = append(made, some...)
 	}
+	if m.local != nil {
+		// The vector may also be the backlog's, which treats unknown tokens differently than embedForClient.
+		asStored, err := m.call(ctx, bert.Foreground, m.Timeout, inputs)
+		if err != nil {
+			return nil, err
+		}
+		made = append(made, asStored...)
+	}
 	cosines := make([]float64, len(texts))
 	for at, v := range made {
-		if i := textOf[at]; len(v) == len(vectors[i]) {
+		if i := textOf[at%len(inputs)]; len(v) == len(vectors[i]) {
 			cosines[i] = max(cosines[i], v.Cosine(vectors[i]))
 		}
 	}

@@ -23,8 +23,8 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	factory := promauto.With(reg)
 	return &metrics{
 		texts: factory.NewCounterVec(prometheus.CounterOpts{Name: "snipdb_embedder_texts_total",
-			Help: "Texts of snippets: embedded by the model, stored with their vector, cut to the model's limit, " +
-				"refused by the model. Embedded but not stored are those whose text or leader had gone.",
+			Help: "Texts of snippets: embedded by this node's model, also for the leader; and on the leader: reused " +
+				"from an equal text, stored with their vector, cut to the model's limit, refused by the model.",
 		}, []string{"embedder", "result"}),
 		calls: factory.NewHistogramVec(prometheus.HistogramOpts{Name: "snipdb_embedder_call_seconds",
 			Help: "Calls of a model, for a batch of snippets or the query of a search, by result: " +
@@ -38,7 +38,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 
 // begin shows an embedder's metrics before anything has happened.
 func (m *metrics) begin(embedder string) {
-	for _, result := range []string{"embedded", "stored", "cut", "refused"} {
+	for _, result := range []string{"embedded", "reused", "stored", "cut", "refused"} {
 		m.texts.WithLabelValues(embedder, result)
 	}
 	for _, kind := range []string{kindBatch, kindQuery} {

@@ -28,6 +28,9 @@ const (
 	bytesPerToken = 4
 	// probeText is a text that every working model embeds.
 	probeText = "text"
+	// Batches that a server's refusals have shrunk may grow again after sizeCheckPause, or after sizeCheckCalls calls.
+	sizeCheckPause = 10 * time.Second
+	sizeCheckCalls = 32
 )
 
 // model calls one embedder.
@@ -41,6 +44,7 @@ type model struct {
 	cache map[string]snippet.Vector // by the text of a search
 	// cacheRevision is the highest revision among the collections searched with this model: see expireCache.
 	cacheRevision uint64
+	stored        storedCache
 }
 
 // calls limits and counts the calls of an embedder, with whichever options they are made.
@@ -60,11 +64,16 @@ type calls struct {
 	bulkSlots, expressSlots *fair.Semaphore
 	// busyBulk and busyExpress count each lane's batches in memory, including those that wait for a slot.
 	busyBulk, busyExpress atomic.Int64
+	// ownBytes counts the bytes of the batches that this node has embedded as the leader.
+	ownBytes atomic.Int64
 	// slow is true while a batch that has timed out before is running. Only one such batch runs at a time, which
 	// leaves the other slots to other texts.
 	slow atomic.Bool
 	// maxTexts is how many texts a call may have: Options.Batch, or fewer once the server has refused that many.
 	maxTexts atomic.Int64
+	// sizeCheck says when growBatches next tries a larger size. It is nil if batches have their full size, or while
+	// growBatches runs.
+	sizeCheck atomic.Pointer[sizeCheck]
 	// successes counts the calls for batches that returned vectors, and answered those for queries.
 	successes, answered atomic.Uint64
 	// warmingUp is true while the call for a query goes on although its search has stopped waiting.
@@ -264,8 +273,37 @@ func (m *model) probeAfterRefusal(ctx context.Context, texts int) bool {
 	works := m.probe(ctx)
 	if works {
 		m.maxTexts.Store(int64(min(texts/2, m.batchSize())))
+		m.scheduleSizeCheck()
 	}
 	return works
+}
+
+// sizeCheck is due at a time, or at a value of calls.successes, whichever comes first.
+type sizeCheck struct {
+	at        time.Time
+	successes uint64
+}
+
+func (m *model) scheduleSizeCheck() {
+	m.sizeCheck.Store(&sizeCheck{time.Now().Add(sizeCheckPause), m.successes.Load() + sizeCheckCalls})
+}
+
+// growBatches undoes probeAfterRefusal, because the refusals may have been a passing fault of the server. If a check is
+// due, it doubles the size for as long as the server takes so many harmless texts. So a real limit fails no batch.
+func (m *model) growBatches(ctx context.Context) {
+	check := m.sizeCheck.Load()
+	isDue := check != nil && (time.Now().After(check.at) || m.successes.Load() >= check.successes)
+	if !isDue || !m.sizeCheck.CompareAndSwap(check, nil) {
+		return
+	}
+	for m.batchSize() < m.Batch {
+		size := min(2*m.batchSize(), m.Batch)
+		if _, err := m.batch(ctx, bert.Background, slices.Repeat([]string{probeText}, size)); err != nil {
+			m.scheduleSizeCheck()
+			return
+		}
+		m.maxTexts.Store(int64(size))
+	}
 }
 
 func (m *model) batchSize() int { return int(m.maxTexts.Load()) }

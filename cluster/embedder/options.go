@@ -53,6 +53,8 @@ type Options struct {
 	BaselineCosine float64
 	// Offer lets clients embed their own texts with a model server. A model in the process is always offered.
 	Offer bool
+	// OnlyAsLeader keeps a local model from embedding batches for the leader.
+	OnlyAsLeader bool
 
 	// local, if not nil, is called instead of URL. WithLocal sets it.
 	local *bert.Encoder

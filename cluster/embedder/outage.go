@@ -161,7 +161,7 @@ func (e *Embedders) queryDuringChange(
 	// Call the server even during an outage, to notice its recovery at once. The exception is a server that hangs: it
 	// would delay every search, so only probes call it.
 	if !isSlow(outage) {
-		v, err := e.query(ctx, m, text)
+		v, err := e.query(ctx, m, c, text)
 		if err == nil {
 			return v, nil
 		}

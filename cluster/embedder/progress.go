@@ -14,6 +14,8 @@ import (
 type progress struct {
 	status.Embedding
 	rate rate
+	// nodes has the rate of each node that has embedded texts, by its id.
+	nodes map[string]*rate
 	// refusal is why the last poll didn't embed the collection's texts, or nil.
 	refusal error
 	// switchError is why the last attempt to advance a change of the model has failed, or nil.
@@ -56,7 +58,13 @@ func (e *Embedders) progressOf(c *snippet.Collection) *status.Embedding {
 		if p.switchError != nil && c.IsWaiting() {
 			out.Error = "the switch to the new model waits: " + p.switchError.Error()
 		}
-		out.PerSecond = math.Round(p.rate.perSecond()*10) / 10
+		out.PerSecond = p.rate.rounded()
+		out.PerSecondByNode = map[string]float64{}
+		for id, r := range p.nodes {
+			if perSecond := r.rounded(); perSecond > 0 {
+				out.PerSecondByNode[id] = perSecond
+			}
+		}
 	}
 	e.mu.Unlock()
 	if out.Pending == 0 {
@@ -83,6 +91,17 @@ func (e *Embedders) note(space uint32, change func(p *progress)) {
 	}
 }
 
+// embeddedBy counts texts that a node has embedded.
+func (p *progress) embeddedBy(node string, texts int) {
+	if p.nodes == nil {
+		p.nodes = map[string]*rate{}
+	}
+	if p.nodes[node] == nil {
+		p.nodes[node] = &rate{}
+	}
+	p.nodes[node].add(float64(texts))
+}
+
 // rateSeconds is the time constant of a rate's moving average.
 const rateSeconds = 10
 
@@ -100,3 +119,5 @@ func (r *rate) add(n float64) {
 func (r *rate) perSecond() float64 {
 	return r.value * math.Exp(-time.Since(r.at).Seconds()/rateSeconds)
 }
+
+func (r *rate) rounded() float64 { return math.Round(r.perSecond()*10) / 10 }

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/internal/callqueue"
 	"github.com/snipdb/snipdb/cluster/fair"
@@ -18,7 +19,7 @@ const (
 	queryTimeout = 2 * time.Second
 	// warmUpTimeout limits a call that goes on without its search. Loading a large model from disk can take that long.
 	warmUpTimeout = 3 * time.Minute
-	// cacheBytes limits the cached vectors of searches, per model.
+	// cacheBytes limits each of a model's two caches: that of queries, and that of stored texts (cache.go).
 	cacheBytes = 4 << 20
 )
 
@@ -40,15 +41,52 @@ func newQueryQueue(o Options) *callqueue.Queue {
 	return callqueue.New(queue)
 }
 
-// query embeds the text of a search when it is its owner's turn, and waits for at most queryTimeout in all.
-func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.Vector, error) {
-	text = cut(m.QueryPrefix+compose(text), m.MaxBytes)
+// query returns the vector for the text of a search.
+func (e *Embedders) query(ctx context.Context, m *model, c *snippet.Collection, text string) (snippet.Vector, error) {
+	input := cut(m.QueryPrefix+compose(text), m.MaxBytes)
 	m.mu.Lock()
-	v := m.cache[text]
+	v := m.cache[input]
 	m.mu.Unlock()
 	if v != nil {
 		return v, nil
 	}
+	by, isStored := contract.StoredTextOf(ctx)
+	if !isStored {
+		return e.queueQuery(ctx, m, input, m.embedAndCacheQuery)
+	}
+	// A stored text stays out of the cache of queries, where any owner's search would find it.
+	if !m.embedsQueriesLikeSnippets() {
+		return e.queueQuery(ctx, m, input, m.embedQuery)
+	}
+	if v := e.askLeader(ctx, m, c, by, text); v != nil {
+		return v, nil
+	}
+	vectors, _, err := m.stored.vectors(ctx, cachedCall{
+		scope: scopeOf(c), inputs: []string{input}, owners: []fair.Owner{ownerOfStored(c, by)}, ownOnly: true,
+		embed: func([]string) ([]snippet.Vector, error) {
+			v, err := e.queueQuery(ctx, m, input, m.embedQuery)
+			return []snippet.Vector{v}, err
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	return vectors[0], nil
+}
+
+func (m *model) embedsQueriesLikeSnippets() bool {
+	return m.QueryPrefix == m.DocumentPrefix && (m.local == nil || m.local.ForQueries().MaxTokens() == m.MaxTokens)
+}
+
+func ownerOfStored(c *snippet.Collection, by contract.StoredText) fair.Owner {
+	return ownerOf(c, &snippet.NumberedText{Owner: snippet.Owner{Type: by.OwnerType, ID: by.OwnerID}})
+}
+
+// queueQuery calls embed when it is the owner's turn, and waits for at most queryTimeout in all.
+func (e *Embedders) queueQuery(
+	ctx context.Context, m *model, text string, embed func(context.Context, string) (snippet.Vector, error),
+) (snippet.Vector, error) {
+	var v snippet.Vector
 	ctx, cancel := context.WithTimeoutCause(ctx, queryTimeout, errQueryTimeout)
 	defer cancel()
 	began := time.Now()
@@ -56,7 +94,7 @@ func (e *Embedders) query(ctx context.Context, m *model, text string) (snippet.V
 		if err := m.queries.closed(); err != nil {
 			return err
 		}
-		v, err = e.callForQuery(ctx, m, text, m.embedQuery)
+		v, err = e.callForQuery(ctx, m, text, embed)
 		return err
 	})
 	switch {
@@ -137,8 +175,7 @@ func (e *Embedders) spawn(call func()) bool {
 	return true
 }
 
-// embedQuery calls the model for the text of a search, reports the outcome to the circuit breaker, and caches the
-// vector.
+// embedQuery calls the model for the text of a search, and reports the outcome to the circuit breaker.
 func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, error) {
 	sent := text
 	vectors, err := m.call(ctx, bert.Interactive, warmUpTimeout, []string{sent})
@@ -164,14 +201,23 @@ func (m *model) embedQuery(ctx context.Context, text string) (snippet.Vector, er
 		}
 		return nil, err
 	}
+	return vectors[0], nil
+}
+
+// embedAndCacheQuery is embedQuery for a text that any owner's search may find in the cache.
+func (m *model) embedAndCacheQuery(ctx context.Context, text string) (snippet.Vector, error) {
+	v, err := m.embedQuery(ctx, text)
+	if err != nil {
+		return nil, err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	entryBytes := 4*m.Dimensions + len(text) // an estimate for all entries, based on this one
 	if len(m.cache)*entryBytes > cacheBytes {
 		clear(m.cache)
 	}
-	m.cache[text] = vectors[0]
-	return vectors[0], nil
+	m.cache[text] = v
+	return v, nil
 }
 
 // Probe checks an embedder by embedding a short text, bypassing the cache and the circuit breaker. A rate-limit

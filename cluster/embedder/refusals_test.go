@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/snipdb/snipdb/cluster/status"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestExhaustedCreditIsNoRateLimit(t *testing.T) {
@@ -92,4 +95,43 @@ func TestAnErrorWithStatus200IsShown(t *testing.T) {
 			t.Error(err)
 		}
 	}
+}
+
+func TestAPeriodOfRefusalsLeavesNothingBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &memory{}
+		add := func(from, to int) {
+			var texts []string
+			for i := from; i < to; i++ {
+				texts = append(texts, fmt.Sprint("text ", i))
+			}
+			n.add(0, texts...)
+		}
+		add(0, 500)
+		var calls atomic.Int64
+		var recovered atomic.Bool
+		m := &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
+			time.Sleep(time.Millisecond)
+			isProbe := len(texts) == 1 && texts[0] == probeText
+			return !recovered.Load() && !isProbe && calls.Add(1)%10 < 7 && refuse(w, 400, "no")
+		}}
+		e, _ := embedding(t, n, m, Options{})
+		progress := func() *status.Embedding { return e.Progress(&snippet.Collection{Embedder: "e"}) }
+		time.Sleep(3 * time.Second)
+		if size := e.models["e"].batchSize(); size > 4 || progress().Refused == 0 {
+			t.Fatalf("the refusals have had no effect: batches of %d, %+v", size, progress())
+		}
+
+		recovered.Store(true)
+		time.Sleep(time.Minute)
+		if p := progress(); n.embedded(0) != 500 || p.Refused != 0 || p.Error != "" {
+			t.Errorf("%d of 500 texts have a vector: %+v", n.embedded(0), p)
+		}
+		before := len(m.times())
+		add(500, 820)
+		time.Sleep(time.Second)
+		if calls := len(m.times()) - before; n.embedded(0) != 820 || calls > 20 {
+			t.Errorf("%d of 320 new texts have a vector after %d calls", n.embedded(0)-500, calls)
+		}
+	})
 }

@@ -23,6 +23,11 @@ const (
 	// minTruncatedBytes is the length below which a text is not truncated further. A token has at least one byte, and
 	// every model accepts that many tokens.
 	minTruncatedBytes = 256
+	// A text that was given up is tried again after firstRevisit, and then after pauses that grow fourfold, up to
+	// longestRevisit. The server may have had a passing fault, or may have been given a higher limit.
+	firstRevisit, longestRevisit = 5 * time.Second, 6 * time.Hour
+	// maxGivenUp bounds the texts that wait for that. Further ones wait for the next term.
+	maxGivenUp = 50_000
 )
 
 // group identifies the texts of one call to the model. It holds only their snippet numbers. The texts are read from
@@ -44,6 +49,8 @@ type group struct {
 	slow bool
 	// bytes is the length to which the text is shortened; 0 for the model's limit.
 	bytes int
+	// givenUp is how often the text was given up. Such a group has one text.
+	givenUp int
 }
 
 // retryLater queues groups for another call.
@@ -127,8 +134,8 @@ func (t *term) rateLimited(b *batch, g group) {
 // needed.
 func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 	attempts := maxFailures
-	truncated := g.bytes > 0 // the text has already used up its attempts at full length
-	if sure || truncated {
+	hasUsedUpAttempts := g.bytes > 0 || g.givenUp > 0 // at its full length
+	if sure || hasUsedUpAttempts {
 		attempts = maxRefusals
 	}
 	g.fails++
@@ -149,8 +156,14 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 	t.retryLater(g)
 }
 
-// giveUp leaves a text without a vector, or with its outdated one, until the next term.
+// giveUp leaves a text without a vector, or with its outdated one, for now.
 func (t *term) giveUp(b *batch, err error) {
+	if !b.coll.IsWaiting() { // there the refusal is stored, and the text is tried again after the switch
+		defer t.revisitLater(b.group)
+	}
+	if b.group.givenUp > 0 {
+		return // it has been counted and logged
+	}
 	document := b.texts[0].Document
 	var first bool
 	t.met.text(b.name, "refused", 1)
@@ -170,6 +183,41 @@ func (t *term) giveUp(b *batch, err error) {
 		}
 		t.log.Warn("a snippet "+outcome+"; more of them are only counted",
 			"embedder", b.name, "collection", b.coll.Name, "document", snippet.DocumentID(document), "error", err)
+	}
+}
+
+// revisitLater schedules another attempt for a text that was given up.
+func (t *term) revisitLater(g group) {
+	pause := min(firstRevisit<<min(2*g.givenUp, 16), longestRevisit)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(t.givenUp) == 0 {
+		time.AfterFunc(firstRevisit, t.revisit)
+	}
+	if len(t.givenUp) < maxGivenUp {
+		t.givenUp = append(t.givenUp, group{
+			numbers: g.numbers, cursor: g.cursor, owner: g.owner, slow: g.slow,
+			due: time.Now().Add(pause), givenUp: g.givenUp + 1,
+		})
+	}
+}
+
+// revisit moves the texts that are due from t.givenUp to the retry queues. They can't wait in those queues,
+// where they would hold up their owners' other texts. For the same reason, it moves only some at a time.
+func (t *term) revisit() {
+	now := time.Now()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.givenUp = slices.DeleteFunc(t.givenUp, func(g group) bool {
+		moves := !g.due.After(now) && len(t.retries) < maxRetryGroups/2
+		if moves {
+			t.retries = append(t.retries, g)
+			t.pollAgain()
+		}
+		return moves
+	})
+	if len(t.givenUp) > 0 && t.ctx.Err() == nil {
+		time.AfterFunc(firstRevisit, t.revisit)
 	}
 }
 

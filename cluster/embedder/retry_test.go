@@ -64,6 +64,14 @@ func (*memory) IsDefaultShard() bool                                            
 func (*memory) ModelInOtherShards(context.Context, string) (string, error)         { return "", nil }
 func (*memory) CheckOtherShards(context.Context, string, func(string) error) error { return nil }
 
+func (*memory) NodeID() string                      { return "n1" }
+func (*memory) Members() []contract.Member          { return nil }
+func (*memory) AnsweringMembers() []contract.Member { return nil }
+
+func (*memory) CallEmbed(context.Context, contract.Member, []byte) ([]byte, error) {
+	return nil, errors.ErrUnsupported
+}
+
 func (*memory) CollectionInShards(context.Context, string) ([]*snippet.Collection, error) {
 	return nil, nil
 }
@@ -277,7 +285,7 @@ func embedding(t *testing.T, n *memory, m *fakeModel, options Options) (e *Embed
 }
 
 // Servers report a text that they can't embed with all kinds of statuses, and fail the whole call because of it. All
-// other texts must get their vectors promptly, and the bad text must not be retried forever.
+// other texts must get their vectors promptly, and the bad text must be retried only rarely.
 //
 //test:long
 func TestTextsThatAModelRefuses(t *testing.T) {
@@ -331,11 +339,11 @@ func TestTextsThatAModelRefuses(t *testing.T) {
 				if lines := strings.Count(log.String(), "gets no vector"); lines != 2 { // one for each collection
 					t.Errorf("the log has %d lines about it: %s", lines, log)
 				}
-				calls := len(m.times())
+				calls, tries := len(m.times()), m.count(row.bad)
 				n.add(0, "the last text")
 				time.Sleep(time.Hour)
-				if now := len(m.times()); now != calls+1 || n.embedded(0) != 62 {
-					t.Errorf("%d calls for one more text; %d texts have a vector", now-calls, n.embedded(0))
+				if more := m.count(row.bad) - tries; more > 6 || m.count("the last text") != 1 || n.embedded(0) != 62 {
+					t.Errorf("an hour took %d more calls for the bad text; %d texts have a vector", more, n.embedded(0))
 				}
 				t.Logf("%d calls, %d for a text that fails, %d for a long one",
 					calls, m.calledWith[row.bad], m.calledWith[long])

@@ -24,11 +24,13 @@ type Embedding struct {
 	MaxTokens int `json:"max_tokens,omitempty"`
 	// PerSecond is how many got a vector per second, recently.
 	PerSecond float64 `json:"per_second,omitempty"`
-	Stored    uint64  `json:"stored,omitempty"`
+	// PerSecondByNode is how many texts each node embedded per second, recently, by the node's id.
+	PerSecondByNode map[string]float64 `json:"per_second_by_node,omitempty"`
+	Stored          uint64             `json:"stored,omitempty"`
 	// Cut is how many texts were too long for the embedder. Their vectors are of the
 	// beginning.
 	Cut uint64 `json:"cut,omitempty"`
-	// Refused is how many texts the embedder refused. They get no vector.
+	// Refused is how many texts the embedder refused. They have no vector, and are tried again at growing intervals.
 	Refused uint64 `json:"refused,omitempty"`
 	// Error is why there is no progress, or why the last text was refused.
 	Error string `json:"error,omitempty"`

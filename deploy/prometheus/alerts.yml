@@ -710,7 +710,7 @@ groups:
       - alert: SnipdbEmbedderMissing
         # `snipctl doctor` says what the node lacks. Restart the node with the same `--model` and `embedders` as the
         # other nodes, and the pending snippets get their vectors. If the node is the leader and you can't restart it
-        # yet, run `snipctl transfer-leader`, because only the leader embeds snippets. Collections that were created
+        # yet, run `snipctl transfer-leader`, because the leader needs the embedder. Collections that were created
         # through this node may have no embedder. Give them one with
         # `snipctl collection update NAME --embedder EMBEDDER`.
         #

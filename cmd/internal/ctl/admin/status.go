@@ -34,7 +34,8 @@ STALL  whether RocksDB slows writes down: none, slowdown or stop
 
 The format level is the lowest of the shards whose leader responds.
 
-Below, it lists the collections with snippets that wait for their embedder.
+Below, it lists the collections with snippets that wait for their embedder, and the nodes
+that embed them.
 
 The exit code is 5 without a leader or if a node can't reach the shard default, and 1 if the
 endpoints belong to different clusters.`,
@@ -99,9 +100,11 @@ type statusReport struct {
 }
 
 func embeddingTable(list []embedding.Status) *display.Table {
-	t := display.NewTable("COLLECTION", "EMBEDDER", ">PENDING", ">VECTORS/S", "ERROR")
+	t := display.NewTable("COLLECTION", "EMBEDDER", ">PENDING", ">VECTORS/S", "EMBEDDED BY", "ERROR")
 	for _, e := range list {
-		t.Add(e.Collection, e.Embedder, e.Pending, display.Rate(e.PerSecond), display.OrDash(e.Error))
+		nodes := strings.Join(slices.Sorted(maps.Keys(e.PerSecondByNode)), ",")
+		t.Add(e.Collection, e.Embedder, e.Pending, display.Rate(e.PerSecond), display.OrDash(nodes),
+			display.OrDash(e.Error))
 	}
 	return t
 }

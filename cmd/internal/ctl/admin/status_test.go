@@ -38,7 +38,9 @@ func TestStatusWithAHangingNode(t *testing.T) {
 	status := ctltest.SampleStatus()
 	collections := wire.CollectionList{Items: []wire.Collection{
 		{Name: "done", Embedder: "local", Embedding: &wire.Embedding{}},
-		{Name: "notes", Embedder: "local", Embedding: &wire.Embedding{Pending: 17, Error: "the model is down"}},
+		{Name: "notes", Embedder: "local", Embedding: &wire.Embedding{
+			Pending: 17, Error: "the model is down", PerSecondByNode: map[string]float64{"n3": 2, "n1": 9},
+		}},
 	}}
 	good := ctltest.FakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
 		if r.URL.Path == "/v1/collections" {
@@ -55,7 +57,8 @@ func TestStatusWithAHangingNode(t *testing.T) {
 		!strings.Contains(got.Out, "no answer in time") {
 		t.Errorf("got %+v", got)
 	}
-	if !strings.Contains(got.Out, "the model is down") || strings.Contains(got.Out, "done") {
+	showsNotes := strings.Contains(got.Out, "the model is down") && strings.Contains(got.Out, "n1,n3")
+	if !showsNotes || strings.Contains(got.Out, "done") {
 		t.Errorf("the collections that wait for their embedder are not shown: %s", got.Out)
 	}
 }

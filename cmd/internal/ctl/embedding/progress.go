@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -41,6 +42,10 @@ func Progress(ctx context.Context, s *cli.Session, cl *client.Client, c *wire.Co
 // own shard alone, because the other fields already cover all shards.
 func addShardProgress(all, shard *wire.Embedding) {
 	all.PerSecond += shard.PerSecond
+	if all.PerSecondByNode == nil {
+		all.PerSecondByNode = map[string]float64{}
+	}
+	maps.Copy(all.PerSecondByNode, shard.PerSecondByNode)
 	all.Stored += shard.Stored
 	all.Cut += shard.Cut
 	all.Refused += shard.Refused

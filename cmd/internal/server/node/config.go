@@ -77,7 +77,9 @@ type Config struct {
 	Model string
 	// DefaultEmbedder names the embedder that new collections get unless their client chooses otherwise.
 	DefaultEmbedder string
-	Reranker        RerankerConfig
+	// EmbedForLeader lets the node's local models work on the leader's backlog.
+	EmbedForLeader bool
+	Reranker       RerankerConfig
 	// Backup is the schedule of backups; nil: none. It can only be set in the file.
 	Backup *backups.Schedule
 
@@ -156,6 +158,8 @@ func (c *Config) Register(f *pflag.FlagSet) {
 			"sentence-transformers/all-MiniLM-L6-v2, or a folder")
 	f.StringVar(&c.DefaultEmbedder, "default-embedder", "",
 		"embedder of new collections, unless the client chooses one or sends vectors (default: that of --model)")
+	f.BoolVar(&c.EmbedForLeader, "embed-for-leader", true,
+		"help the leader to embed a backlog, with the models that run in this process")
 	c.Reranker.register(f)
 
 	f.StringVar(&c.LogFormat, "log-format", "text", "text or json")

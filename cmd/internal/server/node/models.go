@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/embedder/bert"
 	"github.com/snipdb/snipdb/cluster/embedder/hub"
+	"github.com/snipdb/snipdb/cmd/internal/cgroup"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
@@ -31,6 +32,7 @@ func (s *server) loadModels(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	bert.SetCPUQuota(cgroup.CPUQuota("/"))
 	s.embedderOptions = map[string]embedder.Options{}
 	for name, c := range s.config.allEmbedders() {
 		options := c.options
@@ -46,6 +48,7 @@ func (s *server) loadModels(ctx context.Context) error {
 				return err
 			}
 			options = s.checkVectors(ctx, name, options)
+			options.OnlyAsLeader = !s.config.EmbedForLeader
 		}
 		s.embedderOptions[name] = options
 	}

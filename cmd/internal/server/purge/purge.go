@@ -24,6 +24,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/cluster"
+	"github.com/snipdb/snipdb/cluster/embedder"
 	"github.com/snipdb/snipdb/cluster/shards"
 	"github.com/snipdb/snipdb/cmd/internal/server/backups"
 	"github.com/snipdb/snipdb/cmd/internal/server/jobs"
@@ -45,6 +46,8 @@ type Options struct {
 	Group     *cluster.Group
 	Shards    *shards.Shards
 	Backups   *backups.Runner
+	// Embedders is nil if the node has none.
+	Embedders *embedder.Embedders
 	// Now is this node's wall clock, as Group.Now corrects it.
 	Now    func() time.Time
 	Logger *slog.Logger

@@ -229,18 +229,22 @@ func TestEmbedder(t *testing.T) {
 	}
 	var refused time.Time // with Retry-After
 	early := 0
-	m.set(func(call int, texts []string, w http.ResponseWriter) bool {
-		// In the first half second the node may not have read the refusal yet.
-		if since := time.Since(refused); since > 500*time.Millisecond && since < 900*time.Millisecond {
-			early++
-		}
+	refusePoison := func(_ int, texts []string, w http.ResponseWriter) bool {
 		for _, text := range texts {
 			if strings.Contains(text, "poison") {
 				http.Error(w, `{"error":{"message":"no poison here"}}`, http.StatusBadRequest)
 				return true
 			}
 		}
+		return false
+	}
+	m.set(func(call int, texts []string, w http.ResponseWriter) bool {
+		// In the first half second the node may not have read the refusal yet.
+		if since := time.Since(refused); since > 500*time.Millisecond && since < 900*time.Millisecond {
+			early++
+		}
 		switch {
+		case refusePoison(call, texts, w):
 		case call == 3:
 			refused = time.Now()
 			w.Header().Set("Retry-After", "1")
@@ -283,7 +287,7 @@ func TestEmbedder(t *testing.T) {
 	}
 
 	// A text alone is searched by its vector too; without the model by its words.
-	m.set(nil)
+	m.set(refusePoison)
 	find := func(body string) wire.SearchResult {
 		return decode[wire.SearchResult](t, nodetest.Request(t, "POST", coll+"/search", body))
 	}
