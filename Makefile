@@ -453,8 +453,9 @@ bench-weaviate: $(if $(WITH),,build) ## compare with a Weaviate server that you 
 bench-quality: $(if $(WITH),,build) ## how well searches rank public data sets; DATA=folder SETS="xquad locomo" MODELS=name
 	@$(PYTHON) $(SEARCH)/quality.py '$(MEASURED)' '$(DATA_SETS)' $(if $(SETS),--sets $(SETS)) $(if $(MODELS),--models $(MODELS))
 
-bench-models: $(if $(WITH),,build) ## the memory that a node takes with each model
-	@$(PYTHON) $(SEARCH)/models.py '$(MEASURED)'
+bench-models: $(if $(WITH),,build) ## the memory that a node takes with each model; with QUOTA=0.3, how soon an import is embedded
+	@python=$(if $(QUOTA),$$(httpapi/clients/python/venv.sh $(SEARCH)/requirements.txt),$(PYTHON)) && \
+		$$python $(SEARCH)/models.py '$(MEASURED)' $(if $(QUOTA),--quota '$(QUOTA)')
 
 # MEASURED_SNIPCTL is the snipctl in the same folder as the server that WITH names. If there is none, the variable is
 # empty, and bench-grown uses bin/snipctl.

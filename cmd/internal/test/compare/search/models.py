@@ -2,6 +2,7 @@
 
 import argparse
 
+from imports import print_import_times
 from node import MINILM, RERANKER, serve
 from report import print_table, short_name
 from server import wait_until
@@ -19,7 +20,11 @@ FLAGS = {
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="path of snipdb")
+    parser.add_argument("--quota", type=float, help="time an import instead, with so many CPUs for each process")
     args = parser.parse_args()
+    if args.quota:
+        print_import_times(args.program, args.quota)
+        return
     rows = []
     for name, flags in FLAGS.items():
         with serve(args.program, *flags) as node:

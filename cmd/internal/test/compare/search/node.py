@@ -22,6 +22,10 @@ IMPORT_BATCH = 2000  # documents
 
 
 class Node(Server):
+    @property
+    def url(self) -> str:
+        return f"http://{self._connection.host}:{self._connection.port}"
+
     @contextmanager
     def another_connection(self) -> Iterator[Node]:
         host, port = self._connection.host, self._connection.port
@@ -58,14 +62,14 @@ class Node(Server):
 
 
 @contextmanager
-def serve(program: str, *flags: str, data_dir: Path | None = None) -> Iterator[Node]:
+def serve(program: str, *flags: str, data_dir: Path | None = None, launcher: Sequence[str] = ()) -> Iterator[Node]:
     """Run a node on free loopback ports. Without data_dir, its data is deleted at the end."""
     # Drop the user's SNIPDB_* variables. They configure another node, and could make this node join that node's
     # cluster.
     environment = {name: value for name, value in os.environ.items() if not name.startswith("SNIPDB_")}
     with tempfile.TemporaryDirectory(prefix="snipdb-bench-") as folder:
         log = Path(folder, "log")
-        command = [program, "serve", "--node-id=bench", "--http-addr=127.0.0.1:0", "--raft-addr=127.0.0.1:0"]
+        command = [*launcher, program, "serve", "--node-id=bench", "--http-addr=127.0.0.1:0", "--raft-addr=127.0.0.1:0"]
         command += [f"--data-dir={data_dir or Path(folder, 'data')}", "--log-format=json", *flags]
         with log.open("w") as output:
             process = subprocess.Popen(command, stdout=output, stderr=output, env=environment)  # noqa: S603
