@@ -14,7 +14,7 @@ import (
 // lets a call wait for a running one that has its input (single-flight).
 //
 // A cache that several owners share is a timing side channel. So searches never read these vectors, except that the
-// search for a text that its owner has just stored reads that owner's. Checks of a model don't pass through here.
+// search for a text that its owner has just stored reads that owner's. Checks of a model bypass the cache.
 
 const (
 	// reuseTime is how long a vector is reused. An import's equal texts are embedded at about the same time, and after
@@ -42,6 +42,10 @@ type cacheKey struct {
 	input [sha256.Size]byte
 }
 
+func keyOf(c *snippet.Collection, owner fair.Owner, input string) cacheKey {
+	return cacheKey{scopeOf(c), owner, sha256.Sum256([]byte(input))}
+}
+
 func (k cacheKey) ofAnyOwner() cacheKey { return cacheKey{scope: k.scope, input: k.input} }
 
 type cacheEntry struct {
@@ -60,10 +64,8 @@ type storedCache struct {
 
 // cachedCall is a call of a model, for those of some inputs that the cache lacks.
 type cachedCall struct {
-	scope  cacheScope
 	inputs []string
-	// owners has the owner of each input.
-	owners []fair.Owner
+	keys   []cacheKey // of each input
 	// ownOnly keeps the call from reading other owners' vectors.
 	ownOnly bool
 	// remote means that another node embeds. Nobody waits for such a call, because that node may be ill.
@@ -73,10 +75,7 @@ type cachedCall struct {
 
 // vectors returns the vector of each input, and how many of them the call didn't have to make.
 func (c *storedCache) vectors(ctx context.Context, call cachedCall) (vectors []snippet.Vector, reused int, err error) {
-	keys := make([]cacheKey, len(call.inputs))
-	for i, input := range call.inputs {
-		keys[i] = cacheKey{call.scope, call.owners[i], sha256.Sum256([]byte(input))}
-	}
+	keys := call.keys
 	c.mu.Lock()
 	c.awaitRunning(ctx, keys, call.ownOnly)
 	running := make(chan struct{})

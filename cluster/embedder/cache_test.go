@@ -104,12 +104,12 @@ func TestTheCacheNeverMixesVectorsUp(t *testing.T) {
 
 func checkRandomCall(t *testing.T, cache *storedCache, random *rand.Rand) {
 	owner := fair.Owner(fmt.Sprint("user/", random.IntN(3)))
-	call := cachedCall{
-		scope: cacheScope{Revision: random.Uint64N(2)}, ownOnly: random.IntN(3) == 0, remote: random.IntN(3) == 0,
-	}
+	c := &snippet.Collection{Revision: random.Uint64N(2)}
+	call := cachedCall{ownOnly: random.IntN(3) == 0, remote: random.IntN(3) == 0}
 	for range 1 + random.IntN(4) {
-		call.inputs = append(call.inputs, fmt.Sprint(random.IntN(60)))
-		call.owners = append(call.owners, owner)
+		input := fmt.Sprint(random.IntN(60))
+		call.inputs = append(call.inputs, input)
+		call.keys = append(call.keys, keyOf(c, owner, input))
 	}
 	fails := random.IntN(5) == 0
 	call.embed = func(inputs []string) (made []snippet.Vector, err error) {
@@ -118,7 +118,7 @@ func checkRandomCall(t *testing.T, cache *storedCache, random *rand.Rand) {
 			return nil, errors.New("down")
 		}
 		for _, input := range inputs {
-			made = append(made, fmt.Appendf(nil, "%s %d %s", input, call.scope.Revision, owner))
+			made = append(made, fmt.Appendf(nil, "%s %d %s", input, c.Revision, owner))
 		}
 		return made, nil
 	}
@@ -130,7 +130,7 @@ func checkRandomCall(t *testing.T, cache *storedCache, random *rand.Rand) {
 		var input, madeFor string
 		var revision uint64
 		_, _ = fmt.Sscan(string(v), &input, &revision, &madeFor)
-		if input != call.inputs[i] || revision != call.scope.Revision || call.ownOnly && madeFor != string(owner) {
+		if input != call.inputs[i] || revision != c.Revision || call.ownOnly && madeFor != string(owner) {
 			t.Errorf("%+v got %q", call, v)
 		}
 	}

@@ -62,7 +62,7 @@ func (e *Embedders) query(ctx context.Context, m *model, c *snippet.Collection, 
 		return v, nil
 	}
 	vectors, _, err := m.stored.vectors(ctx, cachedCall{
-		scope: scopeOf(c), inputs: []string{input}, owners: []fair.Owner{ownerOfStored(c, by)}, ownOnly: true,
+		inputs: []string{input}, keys: []cacheKey{keyOf(c, ownerOfStored(c, by), input)}, ownOnly: true,
 		embed: func([]string) ([]snippet.Vector, error) {
 			v, err := e.queueQuery(ctx, m, input, m.embedQuery)
 			return []snippet.Vector{v}, err

@@ -81,7 +81,7 @@ def measure_snipdb(program: str, count: int, cpus: float) -> list[str]:
         busy = [search_ms(searched)]
         while not stored.done():
             busy.append(search_ms(searched))
-        return [f"{stored.result():.0f}", f"{median(idle):.0f}", f"{median(busy):.0f}"]
+        return [f"{stored.result():.1f}", f"{median(idle):.1f}", f"{median(busy):.1f}"]
 
 
 def measure_chroma(cpus: float) -> list[str]:
@@ -90,7 +90,7 @@ def measure_chroma(cpus: float) -> list[str]:
     environment |= {"ANONYMIZED_TELEMETRY": "False", "ORT_DISABLE_TELEMETRY": "1", "HF_HUB_DISABLE_TELEMETRY": "1"}
     with limited(cpus) as launcher:
         seconds = subprocess.check_output([*launcher, sys.executable, "-B", __file__], env=environment)  # noqa: S603
-    return [f"{float(seconds):.0f}", "", ""]
+    return [f"{float(seconds):.1f}", "", ""]
 
 
 def add_to_chroma() -> float:

@@ -2,6 +2,10 @@ package contract
 
 import "context"
 
+// SamplePrefix begins the id of a temporary document with which an import checks a collection's model. The embedder
+// reuses no vector for its text.
+const SamplePrefix = "_import-sample-"
+
 // StoredText says that the text of a search is one that an owner has just stored. The embedder then makes one vector
 // for the search and the snippet, and keeps that vector from other owners' searches. Both fields are empty for a
 // document without an owner.
