@@ -53,14 +53,20 @@ func TestASearchByTextChangesOnlyTheScoresOfTurns(t *testing.T) {
 		said("long chat", "Ana: Why?", "Bo:"+lensAdvice),
 		said("article", "A lens bends light.", "Each lens has a focus.", lensAdvice),
 		said("glossary", "Lens: bends light.", "Zoom: a lens.", "Prime:"+lensAdvice),
+		said("terms", "Account: owns a lens.", "AI: finds a lens.", "Role: a lens.",
+			"User:"+strings.Repeat(" The buyer of a lens.", 30)),
+		said("ticket", "Title: broken lens", "User: jsmith, lens department", "Status: lens ordered"),
+		said("prompted", "System: Sell cameras.", "User: One lens.", "Assistant: One lens it is."),
 		said("faq", "Q: Which lens?", "A:"+lensAdvice))
 	q := byText("lens")
 	q.Limit = 20
 	hits, names := recall(t, db, q)
-	if len(hits) != 11 {
+	if len(hits) != 20 {
 		t.Fatalf("found %v", names)
 	}
-	boosts := map[string]string{"chat": snippet.BoostNeighbors, "long chat": snippet.BoostLongTurn}
+	boosts := map[string]string{
+		"chat": snippet.BoostNeighbors, "prompted": snippet.BoostNeighbors, "long chat": snippet.BoostLongTurn,
+	}
 	for i, hit := range hits {
 		var got string
 		for _, boost := range hit.Explanation.Boosts {

@@ -27,8 +27,8 @@ type foundDocument struct {
 	charged    bool
 	// indexes maps snippet numbers to indexes within the document. It is nil until currentIndex needs it.
 	indexes map[uint64]int
-	// isConversation caches the result of searcher.isConversation.
-	isConversation *bool
+	// opening caches the result of searcher.openingOf.
+	opening *opening
 	// paging and hasPlaces are valid once placeOf has set knowsPaging. The metadata may be large, so a search derives
 	// them once for all hits and neighbours in the document.
 	paging                 snippet.Paging

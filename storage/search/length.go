@@ -25,8 +25,8 @@ func (r ranked) LongTurnWords(hit rank.Scored) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	isConversation, err := r.x.isConversation(d)
-	if err != nil || !isConversation {
+	opening, err := r.x.openingOf(d)
+	if err != nil || !opening.isConversation {
 		return 0, err
 	}
 	return words, nil
@@ -38,41 +38,49 @@ func (r ranked) Genre(hit rank.Scored) (rank.Genre, error) {
 	if err != nil || !language.IsTurn(content) {
 		return rank.Prose, err
 	}
-	if _, sure := language.LikelyTurn(content); sure {
+	isSpeech, hasChatRole := language.LikelyTurn(content)
+	if isSpeech && hasChatRole { // most turns of a chat, which thus cost no further reads
 		return rank.Turn, nil
 	}
 	d, err := r.x.documentOf(hit)
 	if err != nil {
 		return rank.Prose, err
 	}
-	if isConversation, err := r.x.isConversation(d); err != nil || !isConversation {
+	opening, err := r.x.openingOf(d)
+	if err != nil || opening.isList || !hasChatRole && !opening.isConversation {
 		return rank.Prose, err
 	}
 	return rank.Turn, nil
 }
 
-// isConversation reports whether a document begins like a conversation with a snippet for each turn.
-func (x *searcher) isConversation(d *foundDocument) (bool, error) {
+// opening says how a document with several snippets begins: like a conversation with a snippet for each turn, or like
+// a list of labelled entries. A list with a label such as "User" begins like both.
+type opening struct{ isConversation, isList bool }
+
+// openingOf judges the first snippets of a document.
+func (x *searcher) openingOf(d *foundDocument) (opening, error) {
 	if d.SnippetCount == 1 {
-		return false, nil
+		return opening{}, nil
 	}
-	if d.isConversation != nil {
-		return *d.isConversation, nil
+	if d.opening != nil {
+		return *d.opening, nil
 	}
 	numbers, err := x.view.SnippetNumbers(x.ctx, x.coll.ID, d.Document, 0, min(d.SnippetCount, openingSnippets))
 	if err != nil {
-		return false, err
+		return opening{}, err
 	}
-	var opening []string
-	shown := false
-	for i := 0; i < len(numbers) && !shown; i++ {
+	var o opening
+	var contents []string
+	final := false
+	for i := 0; i < len(numbers) && !(final && o.isConversation); i++ {
 		content, err := x.content(numbers[i])
 		if err != nil {
-			return false, err
+			return opening{}, err
 		}
-		opening = append(opening, content)
-		shown = language.IsConversation(opening)
+		contents = append(contents, content)
+		o.isConversation = language.IsConversation(contents)
+		o.isList, final = language.IsList(contents)
 	}
-	d.isConversation = &shown
-	return shown, nil
+	d.opening = &o
+	return o, nil
 }

@@ -32,7 +32,8 @@ type Genre uint8
 const (
 	// Unjudged is the genre of a candidate whose shard hasn't looked at it.
 	Unjudged Genre = iota
-	// Turn is a snippet whose label is a role in a chat, or that has a label and is part of a conversation.
+	// Turn is a snippet that has a label and is part of a conversation, or whose label is a role in a chat and that is
+	// no entry of a list.
 	Turn
 	// Prose is any other snippet, such as a note or an entry of a glossary.
 	Prose
@@ -68,19 +69,23 @@ func (r *Ranking) rankTurns(hits []Scored) error {
 		return err
 	}
 	for i, hit := range withContext {
-		if hit.Score != strengths[i].Score {
-			genre, err := r.Genre(hit)
-			if err != nil {
-				return err
-			}
-			if genre != Turn {
-				continue
-			}
-			r.boost(&hits[i], snippet.BoostNeighbors, floor+math.Sqrt(hit.Score))
-		}
 		words, err := r.LongTurnWords(hit)
 		if err != nil {
 			return err
+		}
+		hasGained := hit.Score != strengths[i].Score
+		if !hasGained && words == 0 {
+			continue // its genre may cost reads, and wouldn't matter
+		}
+		genre, err := r.Genre(hit)
+		if err != nil {
+			return err
+		}
+		if genre != Turn {
+			continue
+		}
+		if hasGained {
+			r.boost(&hits[i], snippet.BoostNeighbors, floor+math.Sqrt(hit.Score))
 		}
 		if words > 0 {
 			r.boost(&hits[i], snippet.BoostLongTurn, floor+math.Sqrt(hit.Score*weightOfLength(words)))

@@ -58,3 +58,7 @@ func countWords(text []byte) int {
 	}
 	return spaced + unspaced/2
 }
+
+// IsList reports whether snippets are labelled entries, even if IsConversation is misled by a label such as "User".
+// final means that further snippets can't change the result.
+func IsList(snippets []string) (isList, final bool) { return speaker.IsList(snippets) }

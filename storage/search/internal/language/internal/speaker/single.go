@@ -92,3 +92,25 @@ func IsConversation(snippets []string) bool {
 	}
 	return false
 }
+
+// IsList reports whether snippets are entries, as of a glossary or a form, although a label may be one of chatRoles.
+// Entries have at least two other labels, no label twice, and no question. final means that further snippets can't
+// change the result.
+func IsList(snippets []string) (isList, final bool) {
+	seen := map[string]bool{}
+	others := 0
+	for _, text := range snippets {
+		t, _ := Cut(text) // a label that is no speaker, such as "Status", counts too
+		if t.Label == "" {
+			continue
+		}
+		if seen[t.Label] || Asks(t.Said) {
+			return false, true
+		}
+		seen[t.Label] = true
+		if !t.HasChatRole() {
+			others++
+		}
+	}
+	return others >= 2, false
+}
