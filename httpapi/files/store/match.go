@@ -532,12 +532,13 @@ func (m *matcher) bindInPlace(r *arrival, d *stored, isEnclosed bool) {
 
 // additionsFor returns what users have added to the text of an entry.
 func (a *attempt) additionsFor(e *entry) *additions {
-	added := e.arrival.additions(nil)
-	// A document that only its id has revealed was no candidate. If judge has let the entry replace it, it is the same.
-	if d := e.former; d != nil && d.isUnlisted && !a.isForeign[d] && cmp.Or(e.arrival, &arrival{}).donor == nil {
-		return d.added.merge(added)
+	d, donor := e.former, cmp.Or(e.arrival, &arrival{}).donor
+	// If judge has let the entry replace a document that its id has revealed, that is its predecessor. It may be the
+	// donor, read again. The write has the condition of that later reading, so it must have its additions too.
+	if d != nil && d.isUnlisted && !a.isForeign[d] && (donor == nil || donor.key == d.key) {
+		return d.added.merge(e.arrival.additions(donor))
 	}
-	return added
+	return e.arrival.additions(nil)
 }
 
 // heirsOf applies rule 2 to documents that are about to be deleted. It returns the additions for each document that is

@@ -168,6 +168,14 @@ func movedTextScenarios(isUpload bool, run func(name string, test func(f *folder
 		f.Has(pumps, 1)
 	})
 
+	run("a row gets metadata while its renamed and edited table is stored", func(f *foldertest.Folder) {
+		f.Write("a.csv", "id,text\n1,one\n", "n.md", "Note")
+		succeed(f, "--sync")
+		f.Write("a.csv", "", "b.csv", "id,text\n1,uno\n", "n.md", "Edited")
+		succeed(f.BeforeFirstWrite(func() { f.Patch("1", `{"tag":1}`) }), "--sync")
+		f.WantField("tag", "1=1")
+	})
+
 	run("a row is moved and edited", func(f *foldertest.Folder) {
 		f.Write("t.csv", tableOf(pumps, salaries, keys))
 		succeed(f, "--sync")
