@@ -98,3 +98,72 @@ func manyValues(n int) string {
 	}
 	return b.String()
 }
+
+// Without the filter index, a lookup by one value reads few documents, also for a nested field and a large owner. It
+// finds the value in lists of objects too, whether they were stored before or after the first such lookup.
+func TestALookupByOneValueReadsFewDocuments(t *testing.T) {
+	const n = 5 * fewDocuments
+	db := openWithoutFilterIndex(t)
+	var c *snippet.Collection
+	store := func(b *Batch, id string, o int, metadata string) {
+		putNote(t, b, c, snippet.Document{ID: id, Owner: owner(o), Metadata: []byte(metadata)}, "note", nil)
+		must(t, b.PutCollection(c))
+	}
+	commit(t, db, func(b *Batch) {
+		c = newCollection(t, b, "c")
+		for i := range n {
+			store(b, fmt.Sprint("d", i), 1, fmt.Sprintf(`{"a":{"b":{"c":%d}},"n":%[1]d}`, i))
+		}
+		store(b, "other", 2, `{"a":{"b":{"c":4999}},"n":4999}`)
+		store(b, "stored", 1, `{"a":[1,{"b":{"c":4999}}]}`)
+	})
+	list := func(q snippet.ListQuery) (ids []string, read int64) {
+		v, err := db.View()
+		must(t, err)
+		defer v.Close()
+		page, err := v.Documents(t.Context(), c.ID, q)
+		must(t, err)
+		for _, d := range page.Documents {
+			ids = append(ids, d.ID)
+		}
+		return ids, v.listedRows.Load()
+	}
+	const fewRows = 100
+	nested := parseFilter(t, `{"a.b.c":4999}`)
+	eventually(t, "a quick lookup", func() bool {
+		ids, read := list(snippet.ListQuery{Filter: nested})
+		if want := []string{"d4999", "other", "stored"}; !slices.Equal(ids, want) {
+			t.Fatalf("found %v, want %v", ids, want)
+		}
+		return read < fewRows
+	})
+	commit(t, db, func(b *Batch) { store(b, "written", 1, `{"a":{"b":[{"c":4999}]}}`) })
+	for want, q := range map[string]snippet.ListQuery{
+		"d4999":                      {Filter: parseFilter(t, `{"n":4999}`), Owner: owner(1)},
+		"d4999 stored written":       {Filter: nested, Owner: owner(1)},
+		"d4999 other stored written": {Filter: nested, Owners: []snippet.Owner{owner(1), owner(2)}},
+		"other":                      {Filter: nested, Owner: owner(2)},
+	} {
+		if ids, read := list(q); strings.Join(ids, " ") != want || read >= fewRows {
+			t.Errorf("%+v finds %v in %d documents, want %s", q, ids, read, want)
+		}
+	}
+
+	// Lists that are too many to be recorded are still found, and so are those of one field too many.
+	commit(t, db, func(b *Batch) {
+		for i := range maxListsPerField + 1 {
+			store(b, fmt.Sprint("list", i), 1, fmt.Sprintf(`{"a":[{"x":%d}]}`, i))
+		}
+		for i := range maxListedFields {
+			store(b, fmt.Sprint("field", i), 1, fmt.Sprintf(`{"f%d":[{"x":1}]}`, i))
+		}
+	})
+	for want, filter := range map[string]string{
+		fmt.Sprint("list", maxListsPerField):   fmt.Sprintf(`{"a.x":%d}`, maxListsPerField),
+		fmt.Sprint("field", maxListedFields-1): fmt.Sprintf(`{"f%d.x":1}`, maxListedFields-1),
+	} {
+		if ids, _ := list(snippet.ListQuery{Filter: parseFilter(t, filter)}); !slices.Equal(ids, []string{want}) {
+			t.Errorf("%s finds %v, want %s", filter, ids, want)
+		}
+	}
+}

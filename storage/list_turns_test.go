@@ -60,7 +60,8 @@ func TestExpensiveListsAndCountsWaitForTheirTurn(t *testing.T) {
 		filters := db.filters
 		db.filters = nil // as while the filter index is loaded
 		defer func() { db.filters = filters }()
-		return list(snippet.ListQuery{UpdatedSince: new(int64(1) << 50)}, false)(v)
+		unindexable := parseFilter(t, `{"$not":{"missing":{"$exists":false}}}`)
+		return list(snippet.ListQuery{Filter: unindexable}, false)(v)
 	}
 	for _, row := range []struct {
 		name    string

@@ -20,6 +20,8 @@ type indexed struct {
 	// names are those of the written and deleted collections. A rollback leaves them, because a name too many is
 	// harmless.
 	names []string
+	// objectLists are those of the written documents. A rollback leaves them too.
+	objectLists []objectList
 }
 
 // indexedLen is the length of each list, for a savepoint.
@@ -72,6 +74,7 @@ func (i *indexed) reset() {
 	clear(i.names)
 	i.cut(indexedLen{})
 	i.names = i.names[:0]
+	i.objectLists = nil
 	i.ReindexesTitles = false
 }
 

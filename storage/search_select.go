@@ -164,8 +164,8 @@ func (s session) selectByScan(
 }
 
 // candidateIDs returns the sorted keys of all documents that a selector may choose, from a stored index. It returns nil
-// if no index narrows them down to most, plus one for each id of the selector. Among owners it reads only the owners'
-// listings.
+// if no index narrows them down to most, plus one for each id of the selector. Among owners it returns no more
+// documents than these have, although some may be other owners'.
 func (s session) candidateIDs(
 	ctx context.Context, coll uint32, selector *snippet.Selector, most int,
 ) (ids []string, err error) {
@@ -174,9 +174,33 @@ func (s session) candidateIDs(
 			return ids, err
 		}
 	}
-	if len(selector.Owners) > 0 {
-		return s.ownedIDs(ctx, coll, selector.Owners, most)
+	if len(selector.Owners) == 0 {
+		return s.indexedIDs(ctx, coll, selector, most)
 	}
+	// The other indexes have the documents of all owners, so small owners don't use them.
+	if ids, err = s.ownedIDs(ctx, coll, selector.Owners, min(most, fewDocuments)); ids != nil || err != nil {
+		return ids, err
+	}
+	ids, err = s.indexedIDs(ctx, coll, selector, most)
+	if err != nil {
+		return nil, err
+	}
+	if ids != nil {
+		most = len(ids)
+	}
+	if most <= fewDocuments { // the owners have more
+		return ids, nil
+	}
+	if owned, err := s.ownedIDs(ctx, coll, selector.Owners, most); owned != nil || err != nil {
+		return owned, err
+	}
+	return ids, nil
+}
+
+// indexedIDs is candidateIDs for the selector's filter and periods.
+func (s session) indexedIDs(
+	ctx context.Context, coll uint32, selector *snippet.Selector, most int,
+) (_ []string, err error) {
 	// Try the stored indexes in turn, until one has few enough documents. The caller checks the other conditions.
 	var found candidates
 	if selector.Filter != nil {

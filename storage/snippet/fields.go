@@ -68,6 +68,41 @@ func appendFieldKeys(keys []string, parent, object []byte) []string {
 	return keys
 }
 
+// ObjectListKeys returns those of FieldKeys(metadata) that stand for lists with objects. It may leave them out if the
+// document has the key ManyFields.
+func ObjectListKeys(metadata []byte) []string {
+	if !bytes.Contains(metadata, []byte("[{")) && !bytes.Contains(metadata, []byte(",{")) { // the usual case
+		return nil
+	}
+	return appendObjectListKeys(nil, nil, metadata)
+}
+
+func appendObjectListKeys(keys []string, parent, object []byte) []string {
+	for name, raw := range objectFields(object) {
+		switch {
+		case len(keys) > MaxFieldKeys:
+			return keys
+		case raw[0] == '{':
+			keys = appendObjectListKeys(keys, joinPath(parent, name), raw)
+		case raw[0] == '[' && hasObject(raw):
+			key := string(listAt(pathKey(joinPath(parent, name))).First)
+			if !slices.Contains(keys, key) {
+				keys = append(keys, key)
+			}
+		}
+	}
+	return keys
+}
+
+func hasObject(list []byte) bool {
+	for element := range arrayElements(list) {
+		if element[0] == '{' {
+			return true
+		}
+	}
+	return false
+}
+
 // joinPath returns the path of a field in an object at parent. name is in quotes.
 func joinPath(parent, name []byte) []byte {
 	if parent == nil {
@@ -120,6 +155,9 @@ type Lookup struct {
 	All, Any []*Lookup // documents that all of these have, or any
 	// First and Last are the prefixes of the lowest and the highest keys.
 	First, Last []byte
+	// ObjectLists says that First is the key of a list or an object, and that only the documents for which it is among
+	// their ObjectListKeys are needed.
+	ObjectLists bool
 	// Narrow, if not nil, finds the same documents by many smaller ranges.
 	Narrow *Lookup
 	// narrow builds the value for Narrow. addNarrow decides whether to call it.
@@ -167,7 +205,9 @@ func (p path) orInside(l *Lookup) *Lookup {
 		for _, part := range p.parts[:i] {
 			parent = joinPath(parent, part)
 		}
-		any = append(any, listAt(pathKey(parent)))
+		lists := listAt(pathKey(parent))
+		lists.ObjectLists = true
+		any = append(any, lists)
 	}
 	if len(any) == 1 {
 		return l
@@ -175,7 +215,7 @@ func (p path) orInside(l *Lookup) *Lookup {
 	return &Lookup{Any: any}
 }
 
-// listAt returns the documents with a list at a path.
+// listAt returns the documents with a list at a path, and those with an object there, which has the same key.
 func listAt(key []byte) *Lookup {
 	key = append(key, byte(kindComposed))
 	return &Lookup{First: key, Last: key}

@@ -200,6 +200,8 @@ func found(f *Filter, metadata []byte) bool {
 			return !slices.ContainsFunc(l.All, func(one *Lookup) bool { return !has(one) })
 		case l.Any != nil:
 			return slices.ContainsFunc(l.Any, has)
+		case l.ObjectLists && !slices.Contains(ObjectListKeys(metadata), string(l.First)):
+			return false
 		}
 		return (l.Narrow == nil || has(l.Narrow)) &&
 			slices.ContainsFunc(keys, func(key string) bool {
