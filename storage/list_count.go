@@ -5,13 +5,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Count counts the documents that a listing with the query would return, and groups them by a metadata field unless
-// groupBy is empty. Counting all documents of some owners, without groups, needs no filter index. Every other count
-// does.
+// groupBy is empty. Counting all documents of some owners, or those of the largest owners, needs no filter index. Every
+// other count does.
 //
 // Count returns nil if it has no quick answer, for example because the filter index isn't loaded, or because many
 // documents would have to be read despite the index. The caller must then page through Documents, and count with
@@ -32,7 +33,7 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 		return nil, err
 	}
 	filters := s.v.db.filters // nil if the database is read-only
-	if groupBy == "" && choosesWholeOwners(selector) && filters != nil && !filters.Has(coll) {
+	if groupBy == "" && len(selector.Owners) > 0 && hasNoCondition(selector) && filters != nil && !filters.Has(coll) {
 		count, err := s.countOwned(ctx, coll, selector)
 		if count == nil || count.Documents > manyDocuments {
 			filters.Snapshot(coll, s.v.position.Index) // starts a load, because the index would be much quicker
@@ -43,11 +44,20 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 	if err != nil {
 		return nil, err
 	}
+	ranksOwners := groupBy == snippet.GroupByOwner && q.Largest > 0 && len(selector.Owners) == 0
+	if m == nil && ranksOwners && hasNoCondition(selector) {
+		return s.countListedOwners(ctx, coll, q)
+	}
 	if m == nil || m.Undecided() > fewDocuments {
 		return nil, nil
 	}
 	if err := s.decide(ctx, coll, selector, m); err != nil {
 		return nil, err
+	}
+	if ranksOwners && m.Len() > fewDocuments { // fewer are quicker to count one by one than all owners are to visit
+		largest := &snippet.LargestOwners{Limit: q.Largest}
+		err := m.CountOwners(ctx, largest)
+		return largest.Count(m.Len(), q.Partition), err
 	}
 	count, unknown, err := m.Count(ctx, groupBy, q.Partition, fewDocuments)
 	if err != nil {
@@ -66,9 +76,53 @@ func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, g
 	return count, err
 }
 
-// choosesWholeOwners reports whether the selector of a listing has owners, and no other condition than expiry.
-func choosesWholeOwners(s *snippet.Selector) bool {
-	return len(s.Owners) > 0 && s.Filter == nil && !s.Created.Bounded() && !s.Updated.Bounded()
+// hasNoCondition reports whether the selector of a listing has no other conditions than owners and expiry.
+func hasNoCondition(s *snippet.Selector) bool {
+	return s.Filter == nil && !s.Created.Bounded() && !s.Updated.Bounded()
+}
+
+// countListedOwners counts all unexpired documents, and those of the largest owners. It reads only keys, and needs no
+// memory for each owner, because an owner's rows are adjacent. It returns nil if that takes half of ctx's time, so that
+// the caller can still give an inexact count.
+func (s session) countListedOwners(ctx context.Context, coll uint32, q *snippet.ListQuery) (*snippet.Count, error) {
+	expired, err := s.expiredIDs(ctx, coll, q.NowMs)
+	if expired == nil || err != nil {
+		return nil, err
+	}
+	scanning := ctx
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		scanning, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	largest := &snippet.LargestOwners{Limit: q.Largest}
+	var current snippet.Owner
+	owned := 0
+	prefix := appendListingPrefix(nil, coll, listOwnerID)
+	for key := range s.rows(scanning, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+		owner, id, _ := snippet.CutOwner(key[len(prefix):])
+		if owner != current {
+			largest.Add(current, owned)
+			current = owner
+			owned = 0
+		}
+		if !expired[string(id)] {
+			owned++
+		}
+	}
+	largest.Add(current, owned)
+	// The total also includes the documents without an owner, which that listing lacks.
+	documents := -len(expired)
+	if err == nil {
+		prefix = appendCollectionPrefix(nil, coll)
+		for range s.rows(scanning, cfDocs, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+			documents++
+		}
+	}
+	if scanning.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return largest.Count(documents, q.Partition), err
 }
 
 // countOwned counts the unexpired documents of some owners. It reads only the keys of the owners' listings: an owner's

@@ -104,8 +104,16 @@ func (c *Count) GroupOfOwner(o Owner) *Group {
 	if o.IsZero() {
 		return nil
 	}
-	value, _ := json.Marshal(map[string]string{"id": o.ID, "type": o.Type}) // texts always encode
-	return c.group(canonicalValue(value))
+	return c.group(canonicalValue(ownerValue(o)))
+}
+
+// ownerValue returns the Group.Value of an owner.
+func ownerValue(o Owner) []byte {
+	value, _ := json.Marshal(struct { // texts always encode
+		ID   string `json:"id"`
+		Type string `json:"type"`
+	}{o.ID, o.Type})
+	return value
 }
 
 // Increment counts the current document in a group, unless it is counted there already or the group is nil.
@@ -169,8 +177,10 @@ func (c *Count) Groups() []Group {
 	for _, g := range c.groups {
 		groups = append(groups, Group{Value: g.Value, Documents: g.Documents})
 	}
-	slices.SortFunc(groups, func(a, b Group) int {
-		return cmp.Or(cmp.Compare(b.Documents, a.Documents), cmp.Compare(a.Value, b.Value))
-	})
+	slices.SortFunc(groups, compareGroups)
 	return groups
+}
+
+func compareGroups(a, b Group) int {
+	return cmp.Or(cmp.Compare(b.Documents, a.Documents), cmp.Compare(a.Value, b.Value))
 }

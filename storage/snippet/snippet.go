@@ -329,6 +329,9 @@ type ListQuery struct {
 	IDs []string `json:",omitempty"`
 	// Partition restricts a count by a field to a share of the field's values (see Count). Listings ignore it.
 	Partition *Partition `json:",omitempty"`
+	// Largest, if positive, says that a count by owner needs only so many of the largest groups. A shard may then leave
+	// out the others, because it has all documents of its owners unless a slot is migrating. Listings ignore it.
+	Largest int `json:",omitempty"`
 }
 
 // ListPage is a page of documents.

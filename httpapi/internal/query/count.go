@@ -60,10 +60,13 @@ func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.L
 // each partition is counted in a pass of its own. A value is in the same partition in all shards, so the result is
 // exact, which a merge of each shard's most frequent values would not be. It is inexact if the time that
 // is left may not be enough for another pass.
+//
+// A count by owner usually takes one pass, because each shard can select its largest owners (ListQuery.Largest).
 func MostFrequent(
 	ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string, limit int,
 ) (best *snippet.Count, exact bool, err error) {
 	best = &snippet.Count{}
+	q.Largest = limit
 	part := snippet.Partition{}
 	deadline, _ := ctx.Deadline()
 	var longestPass time.Duration

@@ -326,3 +326,30 @@ func (m *Matches) Count(ctx context.Context, field string, partition *snippet.Pa
 	}
 	return count, unknown, nil
 }
+
+// CountOwners offers each owner to largest, with the number of its documents, none of which is undecided. The error is
+// that of ctx.
+func (m *Matches) CountOwners(ctx context.Context, largest *snippet.LargestOwners) error {
+	s := m.s
+	set := m.asSet()
+	var owners []uint32
+	for first := 0; first < len(s.terms) && ctx.Err() == nil; first += checkEvery {
+		owners = owners[:0]
+		for t := first; t < min(first+checkEvery, len(s.terms)); t++ {
+			if s.terms[t].field == ownerField {
+				owners = append(owners, uint32(t))
+			}
+		}
+		s.eachList(owners, func(t uint32, rows []uint32) {
+			documents := 0
+			for _, row := range rows {
+				if set.has(row) {
+					documents++
+				}
+			}
+			owner, _, _ := snippet.CutOwner(s.value(t))
+			largest.Add(owner, documents)
+		})
+	}
+	return ctx.Err()
+}

@@ -221,6 +221,15 @@ func compareWithScan(t *testing.T, g generator, s *Snapshot, st state) {
 		t.Fatalf("%+v by %s: the groups are %v, want %v", selector, groupBy, count.Groups(), wantCount.Groups())
 	}
 
+	if groupBy == snippet.GroupByOwner {
+		largest := &snippet.LargestOwners{Limit: 1 + len(want)%3}
+		must(t, m.CountOwners(ctx, largest))
+		all := wantCount.Groups()
+		if got := largest.Count(0, nil).Groups(); !slices.Equal(got, all[:min(len(all), largest.Limit)]) {
+			t.Fatalf("%+v: the largest %d owners of %v aren't %v", selector, largest.Limit, all, got)
+		}
+	}
+
 	compareFieldPages(t, s, st, selector, snippet.ByField(field, g.IntN(2) == 0), 100)
 
 	order := pick(g, snippet.ByID, snippet.ByIDDesc, snippet.ByCreated, snippet.ByCreatedDesc, snippet.ByUpdated,
