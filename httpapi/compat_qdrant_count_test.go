@@ -16,10 +16,12 @@ func TestQdrantCountsReadOnlyTheOddPoints(t *testing.T) {
 		`{"m":[{"source":"s1"}]}`, `{"m.source":"s1"}`, `{"m.source":"s0","m":{"n":4}}`, `{"n":1.0,"m":[{"n":3}]}`,
 		`{"user":["u1","u1",["u0"],null,2.5,true,{"a":1}],"n":[0,9007199254740993]}`, `{"user":"2024-03-01","n":"7"}`,
 		`{"at":"2024-03-01T00:00:00Z"}`, `{"at":"2024-03-01T01:00:00+01:00"}`,
+		`{"n":[1.0,1],"at":["2024-03-01 never","2024-03-01 00:00:02.0000019 UTC"]}`, `{"n":1e0,"at":"2024-03-01"}`,
 	}
 	var points []string
 	for i := range 300 {
-		payload := fmt.Sprintf(`{"user":"u%d","n":%d,"m":{"source":"s%d","n":%[2]d}}`, i%2, i%10, i%3)
+		payload := fmt.Sprintf(`{"user":"u%d","n":%d,"m":{"source":"s%d","n":%[2]d},"at":"2024-03-01T00:00:0%[2]d%[4]s"}`,
+			i%2, i%10, i%3, []string{"Z", "", ".5+00:00"}[i%3])
 		if i < len(odd) {
 			payload = odd[i]
 		}
@@ -57,8 +59,15 @@ func TestQdrantCountsReadOnlyTheOddPoints(t *testing.T) {
 		`{"key":"n","range":{"gte":1e15,"lt":1e18}}`: true,
 		`{"key":"m.n","range":{"gte":3}}`:            true,
 		`{"is_empty":{"key":"m.source"}}`:            true,
-		`{"key":"n","match":{"value":1}}`:            false,
+		`{"key":"n","match":{"value":1}}`:            true,
+		`{"key":"m.n","match":{"any":[3,4]}}`:        true,
 		`{"should":[` + user + `,{"has_id":[2,9]}]}`: false,
+
+		`{"must_not":{"key":"n","match":{"value":1}}}`:                                 true,
+		`{"key":"at","match":{"value":"2024-03-01T00:00:00Z"}}`:                        true,
+		`{"key":"at","range":{"gt":"2024-03-01","lte":"2024-03-01T00:00:02.000001Z"}}`: true,
+		`{"key":"at","range":{"gte":"2024-03-01T00:00:02Z"}}`:                          true,
+		`{"key":"at","range":{"lt":"2024-03-01T01:00:07+01:00"}}`:                      true,
 	} {
 		// No index has values_count, and every point meets this one.
 		scanned := `{"must":[` + filter + `,{"key":"n","values_count":{"gte":0}}]}`

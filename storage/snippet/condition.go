@@ -3,6 +3,7 @@ package snippet
 import (
 	"context"
 	"math"
+	"slices"
 )
 
 // Condition is a filter in the form that an inverted index of Terms evaluates: a boolean combination of leaves, each of
@@ -156,6 +157,14 @@ func (n in) condition() *Condition {
 // A time has too many spellings to look them up, so times are compared in a scan.
 func (p path) equalTo(values []operand, onlyElements bool) *Condition {
 	var terms []Term
+	add := func(v operand, flags byte) {
+		terms = append(terms, appendTerm(nil, v, flags))
+		if v.kind == kindNumber && v.float == math.Trunc(v.float) { // 1 and 1.0 have different terms
+			other := slices.Clone(terms[len(terms)-1])
+			other[0] ^= termFloat
+			terms = append(terms, other)
+		}
+	}
 	var times []operand
 	span := Range{Scale: TimeScale, Low: math.Inf(1), High: math.Inf(-1)}
 	for _, v := range values {
@@ -167,9 +176,9 @@ func (p path) equalTo(values []operand, onlyElements bool) *Condition {
 			continue
 		}
 		// A value has one term as an element of a list, and another one on its own.
-		terms = append(terms, appendTerm(nil, v, termElement))
+		add(v, termElement)
 		if !onlyElements {
-			terms = append(terms, appendTerm(nil, v, 0))
+			add(v, 0)
 		}
 	}
 	c := &Condition{Op: OpOr}

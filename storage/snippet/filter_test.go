@@ -371,3 +371,32 @@ func TestLargeNumbersCompareExactly(t *testing.T) {
 		}
 	}
 }
+
+func TestExactOperators(t *testing.T) {
+	const day = `{"a":{"$during":[1709251200000000,1709337599999999]}}` // 1 March 2024
+	for _, test := range []struct {
+		filter, metadata string
+		want             bool
+	}{
+		{`{"a":{"$exactly":[1]}}`, `{"a":[1.0,1]}`, true},
+		{`{"a":{"$exactly":[1]}}`, `{"a":[1.0,1e0,"1"]}`, false},
+		{`{"a":{"$exactly":["2024-03-01T00:00:00Z"]}}`, `{"a":"2024-03-01T00:00:00Z"}`, true},
+		{`{"a":{"$exactly":["2024-03-01T00:00:00Z"]}}`, `{"a":"2024-03-01T01:00:00+01:00"}`, false},
+		{day, `{"a":"2024-03-01"}`, true},
+		{day, `{"a":"2024-03-02T22:00:00+23:00"}`, true},
+		{day, `{"a":"2024-02-29 01:00:00-2300"}`, true},
+		{day, `{"a":["2024-03-02","2024-03-01 never",1709251200000000]}`, false},
+		{`{"a":{"$during":[-9223372036854775808,9223372036854775807]}}`, `{"a":"0000-01-01"}`, true},
+	} {
+		if _, err := ParseFilter("filter", []byte(test.filter)); err == nil {
+			t.Errorf("%s is a public filter", test.filter)
+		}
+		f, err := ParseInternalFilter("filter", []byte(test.filter))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f.Matches([]byte(test.metadata)) != test.want || test.want && !found(f, []byte(test.metadata)) {
+			t.Errorf("%s must be %t for %s, also by the field index", test.filter, test.want, test.metadata)
+		}
+	}
+}

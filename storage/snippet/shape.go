@@ -13,8 +13,8 @@ import (
 //	{"a": {"$is": "object"}}    a is an object
 //	{"a.b": {"$is": "dotted"}}  the metadata has the key "a.b"
 
-// ParseInternalFilter is ParseFilter for a filter that a node has made. It also accepts the operator $is, which is not
-// part of the API.
+// ParseInternalFilter is ParseFilter for a filter that a node has made. It also accepts $is and the operators of
+// filter_exact.go, which are not part of the API.
 func ParseInternalFilter(field string, raw []byte) (*Filter, error) {
 	return (&filterParser{internal: true}).parse(field, raw)
 }

@@ -21,6 +21,7 @@ type Term []byte
 const (
 	termElement = 1 << iota // the value is an element of a list
 	termOpaque
+	termFloat // the value is a number that is written with a fraction or an exponent
 )
 
 const (
@@ -38,7 +39,15 @@ func appendTerm(dst []byte, v operand, flags byte) Term {
 	case v.kind == kindText && len(v.raw) > maxTermBytes:
 		return binary.BigEndian.AppendUint64(append(dst, flags|termOpaque, '"'), xxhash.Sum64(v.raw))
 	}
-	return v.appendNormalized(append(dst, flags))
+	return v.appendNormalized(append(dst, flags|v.floatFlag()))
+}
+
+// floatFlag returns termFloat if that applies to the value, and otherwise 0.
+func (v operand) floatFlag() byte {
+	if v.kind == kindNumber && bytes.ContainsAny(v.raw, ".eE") {
+		return termFloat
+	}
+	return 0
 }
 
 func (t Term) element() bool { return t[0]&termElement != 0 }

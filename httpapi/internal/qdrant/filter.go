@@ -90,16 +90,19 @@ const (
 
 // selection compiles the filter, which may be nil, for a collection of points or another one.
 func (f *filter) selection(ctx context.Context, points bool) (selection, error) {
+	return (&compiler{points: points}).selection(ctx, f)
+}
+
+func (c *compiler) selection(ctx context.Context, f *filter) (selection, error) {
 	if f == nil {
 		return selection{holds: func(*point) bool { return true }, superset: everything, subset: everything}, nil
 	}
-	c := &compiler{points: points}
 	root, err := c.compile(ctx, "filter", f, 0)
 	if err != nil {
 		return selection{}, err
 	}
 	if root.empty {
-		return (*filter)(nil).selection(ctx, points)
+		return c.selection(ctx, nil)
 	}
 	slices.Sort(root.documents)
 	s := selection{documents: slices.Compact(root.documents)}
@@ -121,6 +124,7 @@ func (f *filter) selection(ctx context.Context, points bool) (selection, error) 
 // compiler turns one filter into a condition.
 type compiler struct {
 	points bool // the collection is one of points, so a payload is a document's metadata
+	exact  bool // the pushdowns may use $exactly and $during
 	fields fields
 	// conditions and queryBytes are how much of their limits the filter has used.
 	conditions, queryBytes int

@@ -144,7 +144,10 @@ func TestListsOfConditionsAndTheirPushdowns(t *testing.T) {
 		}
 		for _, clause := range []string{"should", "must", "must_not"} {
 			body := fmt.Sprintf(`{%q:[%s]}`, clause, strings.Join(bodies, ","))
-			s := selectionOf(t, body)
+			s, err := (&compiler{points: true, exact: round/4%2 == 1}).selection(t.Context(), decodeFilter(t, body))
+			if err != nil {
+				t.Fatal(err)
+			}
 			for i, p := range points {
 				count := holding[i]
 				want := map[string]bool{"should": count > 0, "must": count == n, "must_not": count == 0}[clause]

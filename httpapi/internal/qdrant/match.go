@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // match has one of its fields.
@@ -105,8 +106,11 @@ func (c *compiler) oneOf(ctx context.Context, at string, f *field, values []json
 		superset: pushKeywords(f.target.field, keywords),
 		requires: requireAny(len(keywords), func(i int) term { return term{f, keywords[i]} }),
 	}
-	if !slices.ContainsFunc(keywords, hasOtherSpellings) {
+	switch {
+	case !slices.ContainsFunc(keywords, hasOtherSpellings):
 		out.subset = c.subsetAt(f.target, out.superset)
+	case c.exact && out.superset != nil:
+		out.subset = c.subsetAt(f.target, pushTest(f.target.field, "$exactly", "["+out.superset.list+"]", len(keywords)))
 	}
 	return out, nil
 }
@@ -183,7 +187,30 @@ func (c *compiler) compileRange(at string, b *bounds, f *field) (condition, erro
 	if high != nil && high.Year() > 0 && high.Year() < 9999 {
 		to = high.UTC().AddDate(0, 0, 3).Format(time.DateOnly)
 	}
-	return span.condition(passes, fmt.Sprintf("[%q,%q]", from, to)), nil
+	out := span.condition(passes, fmt.Sprintf("[%q,%q]", from, to))
+	if c.exact {
+		out.superset = pushTest(f.target.field, "$during", b.during(), 1)
+		out.subset = c.subsetAt(f.target, out.superset)
+	}
+	return out, nil
+}
+
+// during returns a range of times as the operand of $during, which includes both ends.
+func (b *bounds) during() string {
+	var from, to int64 = math.MinInt64, math.MaxInt64
+	if t, ok := parseTime(b.GTE); ok {
+		from = t.UnixMicro()
+	}
+	if t, ok := parseTime(b.GT); ok {
+		from = max(from, t.UnixMicro()+1)
+	}
+	if t, ok := parseTime(b.LTE); ok {
+		to = t.UnixMicro()
+	}
+	if t, ok := parseTime(b.LT); ok {
+		to = min(to, t.UnixMicro()-1)
+	}
+	return fmt.Sprintf("[%d,%d]", from, to)
 }
 
 // between returns a range of numbers as the operand of $between, which includes both ends. Qdrant rounds large integers
@@ -276,28 +303,7 @@ func parseNumber(v jsontext.Value) (float64, bool) {
 	return x, err == nil
 }
 
-// timeLayouts are the spellings of a time that Qdrant reads, after parseTime has normalized them. The seconds may have
-// a fraction.
-var timeLayouts = []string{
-	"2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05", time.DateOnly,
-	"2006-01-02T15:04:05Z0700", "2006-01-02T15:04:05Z07", "2006-01-02T15:04",
-}
-
-// parseTime parses a time, which is in UTC unless it has an offset. Like Qdrant, it keeps only microseconds.
 func parseTime(v jsontext.Value) (time.Time, bool) {
 	text, _ := textOf(v)
-	if len(text) < len(time.DateOnly) || len(text) > 64 || text[4] != '-' {
-		return time.Time{}, false
-	}
-	text = strings.TrimSuffix(strings.ToUpper(text), " UTC")
-	if date, clock, ok := strings.Cut(text, " "); ok && len(date) == len(time.DateOnly) {
-		text = date + "T" + clock
-	}
-	text = strings.Replace(text, " ", "", 1) // before the offset
-	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t.Truncate(time.Microsecond), true
-		}
-	}
-	return time.Time{}, false
+	return snippet.ParseAnyTime(text)
 }
