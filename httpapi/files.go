@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"errors"
 	"mime"
 	"net/http"
 	"net/url"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
@@ -73,7 +75,7 @@ func syncFolder(c *call) (*reply, error) {
 	}
 	var in wire.SyncInput
 	if err := c.decode(&in); err != nil {
-		return nil, err
+		return nil, withFolderAdvice(err)
 	}
 	if f.Source == "" {
 		return nil, apierr.Param(wire.ParamSource, "is missing; give the folder's absolute path, or a name for it")
@@ -82,7 +84,22 @@ func syncFolder(c *call) (*reply, error) {
 		return nil, apierr.Field("files", "is missing; an empty folder has an empty list")
 	}
 	result, err := c.write.Sync(c.ctx(), f, &in)
-	return &reply{status: http.StatusOK, body: result}, err
+	return &reply{status: http.StatusOK, body: result}, withFolderAdvice(err)
+}
+
+// folderAdvice is for a folder that is too large for the route sync. The usual advice to send less would do harm.
+const folderAdvice = "use snipctl import --sync, or sync each subfolder with a source and an id_prefix of its own. " +
+	"Never send a part of the list, because the other files would count as deleted"
+
+// withFolderAdvice corrects the advice of an error for lack of memory.
+func withFolderAdvice(err error) error {
+	if e, ok := errors.AsType[*apierr.Error](err); ok && e.Code == wire.CodeBodyTooLarge {
+		e.Detail = "the folder has too many files or documents for this node: raise --memory-limit, " + folderAdvice
+	}
+	if e, ok := errors.AsType[*contract.OverloadError](err); ok && e.Reason == contract.MemoryLow {
+		e.Detail = "the node has too little memory free now: try again, raise --memory-limit, " + folderAdvice
+	}
+	return err
 }
 
 // charset returns the encoding that the request's Content-Type declares, or "".

@@ -58,7 +58,7 @@ func (x *exchange) readBody() error {
 	x.received += got.Received
 	x.bodyRead = err == nil
 	if e, ok := errors.AsType[*apierr.Error](err); ok && e.Code == wire.CodeBodyTooLarge {
-		e.Detail += adviceOnSize(limit, x.route.Body.Max)
+		e.Detail += adviceOnSize(limit, x.route)
 	}
 	if err != nil {
 		return err
@@ -110,11 +110,15 @@ func (x *exchange) checkContentType() error {
 	return nil
 }
 
-// adviceOnSize says what to do about a body above this node's limit. most is the limit of a node with ample memory.
-func adviceOnSize(limit, most int64) string {
-	if limit < most {
-		return fmt.Sprintf("; a node takes a 64th of its memory, up to %d MiB, so raise --memory-limit, or send less",
-			most>>20)
+// adviceOnSize says what to do about a body above this node's limit for a route.
+func adviceOnSize(limit int64, r *route) string {
+	less, parts := "or send less", "divide the data, or append the rest of a document"
+	if r.syncs() {
+		less, parts = folderAdvice, folderAdvice
 	}
-	return "; no setting raises that, so divide the data, or append the rest of a document"
+	if limit < r.Body.Max {
+		return fmt.Sprintf("; a node takes a 64th of its memory, up to %d MiB, so raise --memory-limit, %s",
+			r.Body.Max>>20, less)
+	}
+	return "; no setting raises that, so " + parts
 }

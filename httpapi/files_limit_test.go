@@ -1,0 +1,51 @@
+package httpapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// folderList returns the body of a sync of n files.
+func folderList(n int) string {
+	files := make([]string, n)
+	for i := range files {
+		files[i] = fmt.Sprintf(`{"path":"docs/section-%d/chapter-%d/note-%d.md","sha256":"%064x"}`, i/1000, i/50, i, i)
+	}
+	return `{"files":[` + strings.Join(files, ",") + `]}`
+}
+
+const wikiSyncPath = "/v1/collections/c/sync?source=wiki"
+
+//test:long
+func TestASmallNodeComparesALargeFolder(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 256 << 20
+		o.BodyMemory = 16 << 20
+	})
+	var plan wire.SyncResult
+	n.want(t, 200, &plan, "POST", wikiSyncPath, folderList(100_000))
+	if len(plan.Send) != 100_000 {
+		t.Errorf("%d files are to be sent", len(plan.Send))
+	}
+}
+
+// A part of the list would make the other files missing, so no refusal may advise one.
+func TestAFolderThatIsTooLargeGetsTrueAdvice(t *testing.T) {
+	n := startNode(t, func(o *settings) {
+		o.MemoryLimit = 2 << 20
+		o.BodyMemory = 16 << 20
+	})
+	for step, body := range map[string]string{
+		"reading":   strings.Repeat(" ", maxCommandBody+1),
+		"decoding":  `{"files":[{}` + strings.Repeat(",{}", 20_000) + `]}`,
+		"comparing": folderList(12_000),
+	} {
+		p := n.want(t, 413, nil, "POST", wikiSyncPath, body).problem(t)
+		if !strings.HasSuffix(p.Detail, "raise --memory-limit, "+folderAdvice) {
+			t.Errorf("%s: %s", step, p.Detail)
+		}
+	}
+}
