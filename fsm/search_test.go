@@ -719,6 +719,7 @@ func newSearchWorld(t *testing.T, seed uint64) *searchWorld {
 		r:       rand.New(rand.NewPCG(seed, 7)),
 	}
 	w.options.SegmentSnippets = 40
+	w.options.LargeOwnerSnippets = 25 // the owners grow beyond that, and fall below it when they are deleted
 	w.options.VectorBytes = worldVectorBytes
 	w.twin = &follower{machine: machineIn(t, t.TempDir(), shared)}
 	w.open()

@@ -27,6 +27,8 @@ type Options struct {
 	// 16,384, and up to 65,536 in a burst of writes. A higher value makes writes cheaper but a restart slower, because
 	// a restart reads the texts that aren't in a segment yet.
 	SegmentSnippets int
+	// LargeOwnerSnippets is textindex.Options.LargeOwnerSnippets.
+	LargeOwnerSnippets int64
 	// Overrides sets single options by name ("block_size"), or for one
 	// column family ("embeddings.min_blob_size"). OptionDefaults lists the names.
 	Overrides map[string]string

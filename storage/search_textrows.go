@@ -27,12 +27,13 @@ func (db *DB) openWords() (*textindex.Indexes, error) {
 		return nil, err
 	}
 	return textindex.Open(wordsDB{db}, textindex.Options{
-		Log:             db.log.With("component", "storage"),
-		SegmentSnippets: db.opts.SegmentSnippets,
-		CacheBytes:      db.opts.postingsBytes(),
-		DeltaBytes:      int(db.opts.deltaBytes()),
-		ReindexesTitles: level >= TitlesLevel,
-		HasRoom:         db.Reclaimer.HasRoomForSegment,
+		Log:                db.log.With("component", "storage"),
+		SegmentSnippets:    db.opts.SegmentSnippets,
+		LargeOwnerSnippets: db.opts.LargeOwnerSnippets,
+		CacheBytes:         db.opts.postingsBytes(),
+		DeltaBytes:         int(db.opts.deltaBytes()),
+		ReindexesTitles:    level >= TitlesLevel,
+		HasRoom:            db.Reclaimer.HasRoomForSegment,
 	})
 }
 

@@ -57,7 +57,11 @@ type denseBlock struct {
 type blockBitmap [blockSize / 64]uint64
 
 func newDenseBlock(postings []packed, impacts []impact) *denseBlock {
-	d := &denseBlock{}
+	return denseBlock{}.with(postings, impacts)
+}
+
+// with returns a copy that also has some further postings.
+func (d denseBlock) with(postings []packed, impacts []impact) *denseBlock {
 	for _, p := range postings {
 		d.bits[p.at%blockSize/64] |= 1 << (p.at % 64)
 	}
@@ -71,7 +75,7 @@ func newDenseBlock(postings []packed, impacts []impact) *denseBlock {
 		}
 		*peak = impact{max(peak.count, k.count), min(peak.length, k.length)}
 	}
-	return d
+	return &d
 }
 
 // find returns the index of the posting at an offset, if there is one.
@@ -273,6 +277,12 @@ func (m *Arena) List(postings []Posting) PostingList {
 		}
 		l.blocks = append(l.blocks, next)
 	}
+	return m.since(before)
+}
+
+// since returns the list that was built since the arena had the given size.
+func (m *Arena) since(before listSize) PostingList {
+	l := &m.made
 	return PostingList{slices.Clip(l.blocks[before.blocks:]), slices.Clip(l.postings[before.postings:]),
 		slices.Clip(l.impacts[before.impacts:])}
 }

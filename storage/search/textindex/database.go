@@ -32,6 +32,7 @@
 //	limits.go       changing the memory limits
 //	dictionary.go   the terms of a segment in memory, with their short posting lists
 //	ownerfilter.go  Bloom filters that say which owners have a term in a segment
+//	largeowners.go  the owners whose posting lists are cached like a collection's
 //	owners.go       the cached indexes of small owners
 //	tinyowners.go   indexes that a search within tiny owners builds for itself
 //	vocabulary.go   the words of an index, for word forms and typos

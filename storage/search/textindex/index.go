@@ -102,6 +102,8 @@ type Options struct {
 	// SegmentSnippets is the number of snippets at which a delta becomes a segment. With 0, that number is usually
 	// deltaSnippets, but up to burstDeltaSnippets in a burst of writes.
 	SegmentSnippets int
+	// LargeOwnerSnippets is the size from which an owner is searched like a collection; 0 means 10,000.
+	LargeOwnerSnippets int64
 	// DeltaBytes limits the deltas of all collections together; 0 means MaxDeltaBytes.
 	DeltaBytes int
 	// CacheBytes limits the total size of the cached posting lists, dictionaries, owner filters, indexes of small
@@ -117,13 +119,14 @@ type Options struct {
 
 // Indexes are the text indexes of a database.
 type Indexes struct {
-	db              Database
-	log             *slog.Logger
-	segmentSnippets int // see Options
-	burstSnippets   int // replaces segmentSnippets in a burst of writes
-	deltaLimit      atomic.Int64
-	postings        *postingsCache
-	smallOwners     *ownerCache
+	db                 Database
+	log                *slog.Logger
+	segmentSnippets    int   // see Options
+	burstSnippets      int   // replaces segmentSnippets in a burst of writes
+	largeOwnerSnippets int64 // see Options
+	deltaLimit         atomic.Int64
+	postings           *postingsCache
+	smallOwners        *ownerCache
 	// reindexesTitles is Options.ReindexesTitles. While it is false, snippets stay indexed with their old title.
 	reindexesTitles atomic.Bool
 	// totalDeltaBytes is the approximate size of all deltas.

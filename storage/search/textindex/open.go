@@ -25,6 +25,7 @@ func Open(db Database, o Options) (*Indexes, error) {
 		log:                 o.Log,
 		colls:               map[uint32]*collectionIndexes{},
 		analyzers:           map[string]*text.Analyzer{},
+		largeOwnerSnippets:  cmp.Or(o.LargeOwnerSnippets, defaultLargeOwnerSnippets),
 		segmentSnippets:     cmp.Or(chosenSnippets, deltaSnippets),
 		burstSnippets:       cmp.Or(chosenSnippets, burstDeltaSnippets),
 		work:                make(chan struct{}, 1),

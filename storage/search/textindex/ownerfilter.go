@@ -67,19 +67,19 @@ func (w *Indexes) inUse(r segmentRequest) bool {
 	return slices.Contains(w.of(r.x.coll), r.x) && slices.Contains(r.x.state.Load().segments, r.segment)
 }
 
-// ownersLack reports whether the segment's filter shows that none of the searched owners has a term.
+// ownersLack reports whether the segment's filter shows that none of ownerSplit.others has a term.
 func (p *segmentPart) ownersLack(term string) bool {
-	owners := p.owners.List()
+	owners := p.others.List()
 	if len(owners) > fewOwners {
 		return false
 	}
-	if filter := p.cache.filter.Load(); filter != nil {
+	if filter := p.chunks.filter.Load(); filter != nil {
 		return !filter.mayHave(term, owners)
 	}
-	lookups := p.cache.lookups.Add(1)
+	lookups := p.chunks.lookups.Add(1)
 	powerOfTwo := lookups&(lookups-1) == 0
 	if lookups >= ownerFilterLookups && powerOfTwo {
-		trySend(p.indexes.ownerFilterRequests, segmentRequest{p.x, p.segment, p.cache})
+		trySend(p.indexes.ownerFilterRequests, segmentRequest{p.x, p.segment, p.chunks})
 	}
 	return false
 }

@@ -64,7 +64,7 @@ func (s *Search) searchesBeforeLoad(parts int) int {
 func (x *Index) matchesTexts() bool { return x.version == text.Version && !x.oldTitles.Load() }
 
 func (s *Search) mayUseOwnerIndexes() bool {
-	return s.owners != nil && len(s.Known) <= fewOwners && s.x.matchesTexts()
+	return !s.cachesLists() && len(s.Known) <= fewOwners && s.x.matchesTexts()
 }
 
 // ownerIndexes returns the indexes of the searched owners for the view with the Raft index at. ok is false if one of

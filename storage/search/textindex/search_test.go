@@ -36,8 +36,8 @@ func (f *fixture) termFrequencies(owners []snippet.Owner, term string) map[uint6
 // textLength is the length of all texts of ownedTexts.
 const textLength = 4
 
-// ownedTexts fills an index with several segments and a delta. The term "all" has many chunks in each segment. Owner 0
-// has so many snippets that its postings fill several chunks, and the other owners have a few each.
+// ownedTexts fills an index with several segments and a delta. The term "all" has many chunks in each segment. Owners 0
+// and secondLarge are large, and their postings fill several chunks. The other owners have a few snippets each.
 type ownedTexts struct {
 	*fixture
 	r      *rand.Rand
@@ -45,7 +45,7 @@ type ownedTexts struct {
 	texts  []string
 }
 
-const smallOwners = 6000
+const smallOwners, secondLarge = 6000, 3000
 
 func newOwnedTexts(t *testing.T, cacheBytes int64) *ownedTexts {
 	o := &ownedTexts{fixture: newFixture(t, Options{CacheBytes: cacheBytes, SegmentSnippets: 30_000}),
@@ -63,7 +63,7 @@ func (o *ownedTexts) grow(n int) {
 	o.add(n, func(number uint64) (snippet.Owner, string) {
 		owner := 1 + o.r.IntN(smallOwners)
 		if number > smallOwners/2 && o.r.IntN(2) == 0 { // so that owner 0 is in the middle of the posting lists
-			owner = 0
+			owner = o.r.IntN(2) * secondLarge
 		}
 		content := "all"
 		for range textLength - 1 {
@@ -107,16 +107,16 @@ func TestPostingsEqualTheTextsWhateverIsCached(t *testing.T) {
 			for range []int{1, 1, 1, 2, fewOwners, 10 * fewOwners}[o.r.IntN(6)] {
 				owners = append(owners, o.r.IntN(smallOwners+2)) // the last has no snippets
 			}
-			if i%30 == 7 {
-				owners[0] = 0
-			}
+			owners = append(owners, map[int][]int{7: {0}, 8: {secondLarge}, 9: {0, secondLarge}}[i%30]...)
 			o.check(terms[o.r.IntN(len(terms))], owners...)
 		}
 		// The cached head of the delta must follow the commits.
-		for _, n := range []int{1, deltaStep} {
-			o.check("common")
-			o.grow(n)
-			o.check("common")
+		for _, n := range []int{4, deltaStep} {
+			for _, owners := range [][]int{nil, {0}, {secondLarge}, {0, secondLarge}, {0, o.owners[len(o.owners)-600], 17}} {
+				o.check("common", owners...)
+				o.grow(n / 4)
+				o.check("common", owners...)
+			}
 		}
 	}
 }
@@ -172,6 +172,26 @@ func TestDamagedChunksAreReportedAsCorrupt(t *testing.T) {
 			err := ix.Search(t.Context(), text.ParsePlain(ix.Analyzer, "term"), 1, func([]text.Hit) {})
 			if !errors.Is(err, snippet.ErrCorrupt) {
 				t.Errorf("row %q, owners %v: %v, want ErrCorrupt", row, owners, err)
+			}
+		}
+	}
+}
+
+// A warm search of large owners decodes none of their postings, whoever else is searched with them.
+func TestLargeOwnersShareTheirDecodedLists(t *testing.T) {
+	o := newOwnedTexts(t, 64<<20)
+	for _, owners := range [][]int{{0}, {0, secondLarge}} {
+		var searched []snippet.Owner
+		for _, owner := range owners {
+			searched = append(searched, numberedOwner(owner))
+		}
+		o.check("all", append(owners, 17)...)
+		parts := o.open(searched).Parts
+		for i, part := range parts[:len(parts)-1] { // the tail of the delta is never cached
+			var arena text.Arena
+			list, err := part.Postings("all", &arena)
+			if err != nil || list.Len() == 0 || len(arena.Scratch) > 0 {
+				t.Errorf("owners %v, part %d: %d of %d postings are decoded, %v", owners, i, len(arena.Scratch), list.Len(), err)
 			}
 		}
 	}
