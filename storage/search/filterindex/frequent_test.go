@@ -120,3 +120,38 @@ func TestBitmapsSurviveALowerSnippetNumber(t *testing.T) {
 		t.Error("there are no bitmaps")
 	}
 }
+
+// A filter among large owners goes through none of their documents either.
+func TestLargeOwnersNeedNoStepForEachDocument(t *testing.T) {
+	db := newDatabase(t, math.MaxInt64)
+	owner := func(i int) snippet.Owner { return snippet.Owner{Type: "team", ID: fmt.Sprint(i)} }
+	put := func(from, to int, ownerOf func(i int) int) {
+		db.commit(func() {
+			for i := from; i < to; i++ {
+				metadata := fmt.Appendf(nil, `{"even":%t}`, i%2 == 0)
+				db.put(1, snippet.Document{ID: fmt.Sprint(i), Owner: owner(ownerOf(i)), Metadata: metadata}, 0, 1)
+			}
+		})
+	}
+	put(0, 900, func(i int) int { return i % 3 })
+	db.loaded(1)
+	put(900, 1500, func(i int) int { return i % 3 })
+	put(1500, 1510, func(int) int { return 3 })
+	s := db.loaded(1)
+	checkFrequent(t, s)
+	for _, test := range []struct {
+		owners             []snippet.Owner
+		found, corrections int
+	}{
+		{[]snippet.Owner{owner(0)}, 250, 0},
+		{[]snippet.Owner{owner(0), owner(2), owner(3)}, 505, 5},
+	} {
+		m, err := s.Select(t.Context(), &snippet.Selector{Owners: test.owners, Filter: parseFilter(t, `{"even":true}`)})
+		must(t, err)
+		guess, _ := s.x.guess(m.evaluated, m.Len())
+		if wrong := guess.rows.xor(m.set); m.Len() != test.found || wrong != test.corrections {
+			t.Errorf("%v: %d documents with %d corrections, want %d with %d", test.owners, m.Len(), wrong, test.found,
+				test.corrections)
+		}
+	}
+}
