@@ -219,7 +219,11 @@ func TestApproximateSearch(t *testing.T) {
 	must(t, err)
 	check := func(when string) {
 		t.Helper()
-		for _, q := range []snippet.Search{{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)}} {
+		large := []snippet.Owner{owner(0), owner(1), owner(3), owner(4)}
+		for _, q := range []snippet.Search{
+			{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)},
+			{Owners: large}, {Owners: large, Filter: filter}, {Owners: large, Text: "word3"},
+		} {
 			q.Vector = next(0)
 			awaitIndex(t, db, q)
 			found, all := 0, 0
@@ -694,5 +698,49 @@ func TestSpilledVectorsAreSearchedApproximatelyWithoutAFilterIndex(t *testing.T)
 		if got := idsOf(mustSearch(t, db, "c", q)); len(got) != 10 || !slices.Equal(got, want) {
 			t.Errorf("the filter %s finds %v, want %v", text, got, want)
 		}
+	}
+}
+
+// A large owner's search uses the collection's index, and finds only that owner's vectors: also among those that the
+// index lacks yet, and after a load in several parts. A small owner's search stays exact.
+func TestApproximateSearchAmongOwners(t *testing.T) {
+	const documents = 5000
+	db := openDB(t, t.TempDir(), small())
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), 64, 50)
+	c := embedEach(t, db, "c", documents, next)
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
+	awaitIndex(t, db, snippet.Search{Vector: next(0)})
+	found, all := 0, 0
+	for round := range 40 {
+		q := snippet.Search{Vector: next(0), Owners: []snippet.Owner{owner(round % 5)}}
+		if round%2 == 0 {
+			q.Owners = append(q.Owners, owner(3), owner(7))
+		}
+		commit(t, db, func(b *Batch) {
+			for _, o := range []int{round % 5, (round + 1) % 5, 7} {
+				putNote(t, b, c, snippet.Document{ID: fmt.Sprint("new", round, "-", o), Owner: owner(o)}, "new", q.Vector)
+				c.Embedded++
+			}
+			must(t, b.PutCollection(c))
+		})
+		exact := mustSearch(t, db, "c", q)
+		q.Approximate = true
+		got := mustSearch(t, db, "c", q)
+		for _, hit := range got.Hits {
+			if got.Exact || !slices.Contains(q.Owners, hit.Document.Owner) {
+				t.Fatalf("a search among %v finds a hit of %v; exact: %t", q.Owners, hit.Document.Owner, got.Exact)
+			}
+			if slices.Contains(idsOf(exact), hit.Document.ID) {
+				found++
+			}
+		}
+		all += len(exact.Hits)
+		q.Owners = []snippet.Owner{owner(7)}
+		if !mustSearch(t, db, "c", q).Exact {
+			t.Fatal("a small owner's search is approximate")
+		}
+	}
+	if found*100 < all*99 {
+		t.Errorf("%d of %d hits were found", found, all)
 	}
 }

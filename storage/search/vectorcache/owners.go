@@ -2,6 +2,7 @@ package vectorcache
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -29,7 +30,9 @@ type ownedSet struct {
 // ownerRows are the rows of one owner.
 type ownerRows struct {
 	number uint32
-	count  int
+	// aliases are the owner's further numbers, from join.
+	aliases []uint32
+	count   int
 	// closed is only appended to, so snapshots share it. open is the last span, which may still grow.
 	closed []vector.Span
 	open   vector.Span
@@ -129,6 +132,17 @@ func (s *ownedSet) spansOf(owners []snippet.Owner) (spans [][]vector.Span, count
 	return append(spans, open), count
 }
 
+// numbersOf returns the sorted numbers of some owners.
+func (s *ownedSet) numbersOf(owners []snippet.Owner) (numbers []uint32) {
+	for _, o := range owners {
+		if rows := s.of[o]; rows != nil {
+			numbers = append(append(numbers, rows.number), rows.aliases...)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers
+}
+
 // join moves the vectors of another set to the end of this one, while both are being loaded.
 func (s *ownedSet) join(other *ownedSet) {
 	firstRow := vector.RowAt(len(s.Chunks()), 0)
@@ -143,6 +157,11 @@ func (s *ownedSet) join(other *ownedSet) {
 		if joined == nil {
 			joined = &ownerRows{number: firstOwner + rows.number}
 			s.of[o] = joined
+		} else {
+			joined.aliases = append(joined.aliases, firstOwner+rows.number)
+		}
+		for _, number := range rows.aliases {
+			joined.aliases = append(joined.aliases, firstOwner+number)
 		}
 		joined.close()
 		for _, span := range rows.closed {
