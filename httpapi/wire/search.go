@@ -74,7 +74,7 @@ type SearchInput struct {
 	// order stands, with a warning. The default is the collection's setting.
 	Rerank *bool `json:"rerank,omitempty"`
 	// Approximate allows an approximate nearest-neighbour search, with a recall@10 of about 99 %. It is several times
-	// faster. It has no effect below 100,000 vectors, within owners, or with metrics other than cosine. A collection's
+	// faster. It has no effect below 100,000 searched vectors, or with the metric euclidean. A collection's
 	// setting approximate turns it on for all searches, and only "exact": true turns it off again.
 	Approximate bool `json:"approximate,omitempty"`
 	// Exact demands exact results. It overrides approximate, both here and in the collection.

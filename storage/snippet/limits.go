@@ -56,3 +56,9 @@ const (
 	// there are more.
 	MaxOwnerDelete = 1_000
 )
+
+// CanApproximate reports whether the vectors of a collection can be searched approximately. The metric euclidean can't,
+// because the index would lose all hits of some searches if the lengths of the vectors vary.
+func (c *Collection) CanApproximate() bool {
+	return (c.Metric == Cosine || c.Metric == Dot) && c.Dimension >= MinApproximateDimension
+}

@@ -324,7 +324,7 @@ func TestApproximateKernelsAgree(t *testing.T) {
 			for _, found := range p.candidates {
 				chunk, i := p.scope.at(found.row)
 				score, _ := q.Quantized(c.vector(chunk.numbers[i]))
-				deviations := math.Abs(float64(found.estimate)+p.base-score) / float64(found.upper-found.estimate+1e-4)
+				deviations := math.Abs(float64(found.estimate-p.estimateOf(score))) / float64(found.upper-found.estimate+1e-4)
 				if entries++; deviations > 6 {
 					t.Fatalf("%d dimensions, level %d: an estimate is off by %.1f deviations", dim, level, deviations)
 				} else if deviations > 2 {
@@ -527,5 +527,48 @@ func TestAnIndexIsBuiltAfterEarlyVectorsWereDeleted(t *testing.T) {
 	deleted := func(m Match) bool { return m.Number < 1000 && m.Number%5 == 0 }
 	if len(matches) < 10 || slices.ContainsFunc(matches, deleted) {
 		t.Errorf("a search finds %v", matches)
+	}
+}
+
+// With the metric dot, the vectors and the queries may have any lengths.
+//
+//test:long
+func TestRecallOfDotProducts(t *testing.T) {
+	unit := synthetic(128, 200, 0.8, func(i int, x float32) float32 { return x + float32(i%3) })
+	scaled := func(v snippet.Vector, length float64) snippet.Vector {
+		values := make([]float32, v.Dimension())
+		for i := range values {
+			values[i] = v.At(i) * float32(length)
+		}
+		return snippet.VectorOf(values)
+	}
+	for name, length := range map[string]func(r *rand.Rand) float64{
+		"short":        func(r *rand.Rand) float64 { return 0.001 * (1 + 0.05*r.NormFloat64()) },
+		"long":         func(r *rand.Rand) float64 { return 300 * (1 + 0.3*r.NormFloat64()) },
+		"heavy-tailed": func(r *rand.Rand) float64 { return math.Exp(r.NormFloat64()) * float64(min(r.IntN(20), 1)) },
+	} {
+		c := newCorpus(func(number uint64) snippet.Vector {
+			return scaled(unit(number), length(rand.New(rand.NewPCG(number, 9))))
+		}, 15_000, 0).build(t)
+		for i := range 100 {
+			query := scaled(unit(uint64(c.n+i)), math.Pow(100, float64(i%5-2)))
+			c.queries = append(c.queries, NewQuery(snippet.Dot, query))
+		}
+		for _, share := range []float64{1, 0.5, 0.1} {
+			recall, indexed := c.recall(t, c.searches(t, share, 0), 10, 10, Thorough)
+			t.Logf("%s, share %v: the recall is %.3f", name, share, recall)
+			if recall < 0.99 || indexed < 1 {
+				t.Errorf("%s, share %v: the recall is too low, or %.2f of the searches use the index", name, share, indexed)
+			}
+		}
+		if _, indexed := approximate(t, c.search(NewQuery(snippet.Dot, scaled(unit(0), 0)), 0, nil), 10, Thorough); indexed {
+			t.Errorf("%s: a query of zeros uses the index", name)
+		}
+	}
+	for _, length := range []float64{0, 1e-30, 1e30} {
+		c := newCorpus(func(number uint64) snippet.Vector { return scaled(unit(number), length) }, 300, 0)
+		if _, err := BuildIndex(t.Context(), new(c.set.View(0)), c.n, c.kind, c.stored); !errors.Is(err, errLengths) {
+			t.Errorf("the index of vectors of length %v: %v", length, err)
+		}
 	}
 }

@@ -141,7 +141,7 @@ func (x *Index) extendFlatOnly(ctx context.Context, v *View) (*Index, error) {
 func (p *prober) scanFlat(ctx context.Context) error {
 	return p.scanCodes(func(from int) (float32, error) {
 		err := p.rescoreLikely(ctx, from)
-		return float32(p.floor() - p.base), err
+		return p.estimateOf(p.floor()), err
 	})
 }
 
@@ -160,7 +160,7 @@ func (p *prober) scanCodes(afterBatch func(from int) (floor float32, err error))
 	const firstBatch, maxBatch = 256, 8192
 	batch := firstBatch
 	size := codeBytes(p.dim, p.scope.Index.kind)
-	probe.floor = C.float(p.floor() - p.base)
+	probe.floor = C.float(p.estimateOf(p.floor()))
 	for _, segment := range p.scope.Index.segments {
 		for words := segment.words; len(words) > 0; batch = min(3*batch, maxBatch) {
 			var ids []int32

@@ -25,7 +25,7 @@ func (p *prober) searchShortlist(ctx context.Context) error {
 	p.effort.deviations *= shortlistConfidence
 	length := shortlistBase + shortlistPerHit*p.sc.nearest.depth
 	byUpper := func(a, b candidate) int { return cmp.Compare(b.upper, a.upper) }
-	floor := float32(p.floor() - p.base)
+	floor := p.estimateOf(p.floor())
 	err := p.scanCodes(func(int) (float32, error) {
 		if len(p.candidates) >= 2*length {
 			selectBest(p.candidates, length)
@@ -39,7 +39,7 @@ func (p *prober) searchShortlist(ctx context.Context) error {
 	}
 	slices.SortFunc(p.candidates, byUpper)
 	for batch := range slices.Chunk(p.candidates, shortlistReads) {
-		if batch[0].upper < float32(p.floor()-p.base) {
+		if batch[0].upper < p.estimateOf(p.floor()) {
 			break
 		}
 		for _, found := range batch {
