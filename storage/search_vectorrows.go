@@ -85,19 +85,25 @@ func (st *Store) Loading() int {
 // Unheld returns, by collection name, how many bytes of vectors are not resident in memory. A search of the whole
 // collection reads them from disk. The number includes what the approximate index of such a collection lacks.
 func (st *Store) Unheld() (map[string]uint64, error) {
-	return st.byCollection((*vectorcache.Cache).NotResident)
+	return byCollection(st, (*vectorcache.Cache).NotResident)
 }
 
 // Unspilled returns the collections whose vectors aren't cached because their spill files can't be written, usually for
 // lack of disk space. The values are the sizes that these files would have.
 func (st *Store) Unspilled() (map[string]uint64, error) {
-	return st.byCollection((*vectorcache.Cache).LackDisk)
+	return byCollection(st, (*vectorcache.Cache).LackDisk)
+}
+
+// ExactScanLoads returns, by collection name, the recent share of the time that was spent on exact scans which the
+// setting approximate would replace.
+func (st *Store) ExactScanLoads() (map[string]float64, error) {
+	return byCollection(st, (*vectorcache.Cache).ExactScanLoads)
 }
 
 // byCollection asks the vector cache for a figure of each collection.
-func (st *Store) byCollection(
-	figures func(*vectorcache.Cache, []snippet.Collection) map[string]uint64,
-) (map[string]uint64, error) {
+func byCollection[T any](
+	st *Store, figures func(*vectorcache.Cache, []snippet.Collection) map[string]T,
+) (map[string]T, error) {
 	v, err := st.View()
 	if err != nil {
 		return nil, err

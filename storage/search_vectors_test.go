@@ -744,3 +744,26 @@ func TestApproximateSearchAmongOwners(t *testing.T) {
 		t.Errorf("%d of %d hits were found", found, all)
 	}
 }
+
+// Only the scans that the setting approximate would replace count as a reason for it.
+func TestExactScansThatCouldBeApproximateAreTimed(t *testing.T) {
+	db := openDB(t, t.TempDir(), small())
+	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 300 })
+	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), 64, 5)
+	c := embedEach(t, db, "c", 500, next)
+	for _, test := range []struct {
+		q     snippet.Search
+		timed bool
+	}{
+		{snippet.Search{Exact: true}, false},
+		{snippet.Search{Approximate: true}, false},
+		{snippet.Search{Owners: []snippet.Owner{owner(1)}}, false},
+		{snippet.Search{}, true},
+	} {
+		test.q.Vector = next(0)
+		mustSearch(t, db, "c", test.q)
+		if loads := db.vectors.ExactScanLoads([]snippet.Collection{*c}); (loads["c"] > 0) != test.timed {
+			t.Errorf("after %+v, the loads are %v", test.q, loads)
+		}
+	}
+}

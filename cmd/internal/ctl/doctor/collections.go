@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,6 +15,8 @@ const (
 	MaxTokens = 10_000
 	// limitWarn is the share of a limit from which the doctor warns.
 	limitWarn = 0.8
+	// exactScansWarn is the share of a node's time for one collection's exact scans from which the doctor warns.
+	exactScansWarn = 0.25
 	// maxNamed is how many collections get a finding each for one problem. More collections share one finding.
 	maxNamed = 3
 )
@@ -43,6 +46,23 @@ func Collections(all []wire.Collection) []Check {
 		exact.summarize("cluster", "there are many vectors",
 			ApproximateAdvice("NAME")+listedWith("suggest_approximate")),
 	)
+}
+
+// exactScans warns of the collections whose exact searches take much of a node's time.
+func exactScans(node string, values map[string]float64) []Check {
+	const metric = "snipdb_storage_vector_exact_scan_ratio"
+	var busy perCollection
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if !strings.HasPrefix(name, metric+"{") || values[name] < exactScansWarn {
+			continue
+		}
+		_, collection, _ := strings.Cut(name, `collection="`)
+		collection, _, _ = strings.Cut(collection, `"`)
+		found := fmt.Sprintf("exact searches of the collection %s have taken %.0f %% of the last minute",
+			collection, 100*min(values[name], 1))
+		busy.add(collection, NewCheck("exact search", node, Warn, found, ApproximateAdvice(collection)))
+	}
+	return busy.summarize(node, "exact searches take much time", ApproximateAdvice("NAME")+labeledIn(metric))
 }
 
 // listedWith is a sentence for the advice of a summary. It says how to find all collections that have a field set.
@@ -97,6 +117,6 @@ func confirmAdvice(collection string) string {
 
 // ApproximateAdvice says what a collection gains by the setting approximate, and how to set it.
 func ApproximateAdvice(collection string) string {
-	return "Searches of the whole collection are several times faster if they may miss about 1 % of the nearest " +
-		"vectors: `snipctl collection update " + collection + " --approximate`."
+	return "Searches of many vectors are several times faster if they may miss about 1 % of the nearest ones, and " +
+		"the nodes have memory for an index: `snipctl collection update " + collection + " --approximate`."
 }

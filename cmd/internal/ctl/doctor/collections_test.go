@@ -35,3 +35,14 @@ func TestManyCollectionsShareOneFinding(t *testing.T) {
 		}
 	}
 }
+
+func TestExactSearchesThatTakeMuchTimeAreNamed(t *testing.T) {
+	checks := exactScans("n1", map[string]float64{
+		`snipdb_storage_vector_exact_scan_ratio{collection="busy",group="default"}`:  0.6,
+		`snipdb_storage_vector_exact_scan_ratio{collection="quiet",group="default"}`: 0.1,
+	})
+	if len(checks) != 1 || checks[0].Verdict != Warn || !strings.Contains(checks[0].Found, "busy have taken 60 %") ||
+		!strings.Contains(checks[0].Advice, "busy --approximate") || !strings.Contains(checks[0].Advice, "miss about 1 %") {
+		t.Errorf("got %+v", checks)
+	}
+}

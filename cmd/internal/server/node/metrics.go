@@ -108,6 +108,13 @@ func (m *groupMetrics) Collect(to chan<- prometheus.Metric) {
 			"Size of the file that a collection needs in order to be cached, and that can't be written to the disk.",
 			"collection", collection, bytes)
 	}
+	loads, _ := m.store.ExactScanLoads()
+	for collection, load := range loads {
+		desc := prometheus.NewDesc("snipdb_storage_vector_exact_scan_ratio",
+			"Share of about the last minute spent on exact scans that the setting approximate would replace.",
+			[]string{"collection"}, nil)
+		send <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, load, collection)
+	}
 }
 
 func (m *groupMetrics) collectSnapshot(send sender) {
