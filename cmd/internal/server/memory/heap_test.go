@@ -36,3 +36,11 @@ func TestTheSoftLimitIsRestoredAndYieldsToGOMEMLIMIT(t *testing.T) {
 		}
 	}
 }
+
+func TestALargeHeapDoesNotDouble(t *testing.T) {
+	for live, want := range map[int64]int64{0: 100, 256 * mebibyte: 100, 512 * mebibyte: 50, 8 << 30: 20} {
+		if got := gcPercent(live); got != want {
+			t.Errorf("a live heap of %d bytes may grow by %d %%, want %d", live, got, want)
+		}
+	}
+}
