@@ -3,6 +3,7 @@ package embedder
 import (
 	"context"
 	"crypto/sha256"
+	"math"
 	"sync"
 	"time"
 
@@ -13,12 +14,12 @@ import (
 // This file keeps a model from embedding an equal input twice. It remembers the vectors of recently stored texts, and
 // lets a call wait for a running one that has its input (single-flight).
 //
-// A cache that several owners share is a timing side channel. So searches never read these vectors, except that the
-// search for a text that its owner has just stored reads that owner's. Checks of a model bypass the cache.
+// A cache that several owners share is a timing side channel. So a text gets another owner's vector only if it was
+// already waiting when that owner's text went into a batch, as the texts of one import are. A later write takes as long
+// as for an unknown text. A search reads only its owner's vectors, and checks of a model bypass the cache.
 
 const (
-	// reuseTime is how long a vector is reused. An import's equal texts are embedded at about the same time, and after
-	// that, the time that a write waits for its vector says nothing about other owners' texts.
+	// reuseTime is how long a vector is reused. An import's equal texts are embedded at about the same time.
 	reuseTime = time.Minute
 	// reuseWait is how long a call waits for another one. That may be a long batch, or have a low priority.
 	reuseWait = time.Second
@@ -40,19 +41,31 @@ type cacheKey struct {
 	// owner is empty in the key under which the backlog finds any owner's vector.
 	owner fair.Owner
 	input [sha256.Size]byte
+	// forQuery means that the model embeds the input as a query, and differently than as a snippet.
+	forQuery bool
 }
 
 func keyOf(c *snippet.Collection, owner fair.Owner, input string) cacheKey {
-	return cacheKey{scopeOf(c), owner, sha256.Sum256([]byte(input))}
+	return cacheKey{scope: scopeOf(c), owner: owner, input: sha256.Sum256([]byte(input))}
 }
 
-func (k cacheKey) ofAnyOwner() cacheKey { return cacheKey{scope: k.scope, input: k.input} }
+func (k cacheKey) ofAnyOwner() cacheKey {
+	k.owner = ""
+	return k
+}
 
 type cacheEntry struct {
 	// running is closed and set to nil when the call that makes the vector has ended.
 	running chan struct{}
 	vector  snippet.Vector // nil if the call has failed
 	madeAt  time.Time
+	// sharedBelow is the highest cachedCall.nextSnippet among the calls that made or reused the vector.
+	sharedBelow uint64
+}
+
+// isUsable reports whether an entry's call is running, or its vector may be reused. e may be nil.
+func (e *cacheEntry) isUsable() bool {
+	return e != nil && (e.running != nil || e.vector != nil && time.Since(e.madeAt) <= reuseTime)
 }
 
 // storedCache has the recent vectors of stored texts, for one model. Its zero value is empty.
@@ -64,37 +77,47 @@ type storedCache struct {
 
 // cachedCall is a call of a model, for those of some inputs that the cache lacks.
 type cachedCall struct {
-	inputs []string
-	keys   []cacheKey // of each input
-	// ownOnly keeps the call from reading other owners' vectors.
-	ownOnly bool
+	inputs []cachedInput
+	// nextSnippet is the collection's NextSnippet when the batch was formed. It is 0 for a search.
+	nextSnippet uint64
 	// remote means that another node embeds. Nobody waits for such a call, because that node may be ill.
 	remote bool
 	embed  func(inputs []string) ([]snippet.Vector, error)
 }
 
+type cachedInput struct {
+	text string
+	key  cacheKey
+	// number is that of the snippet. For a search it is notWaiting.
+	number uint64
+}
+
+// notWaiting is below no cacheEntry.sharedBelow.
+const notWaiting = math.MaxUint64
+
 // vectors returns the vector of each input, and how many of them the call didn't have to make.
 func (c *storedCache) vectors(ctx context.Context, call cachedCall) (vectors []snippet.Vector, reused int, err error) {
-	keys := call.keys
 	c.mu.Lock()
-	c.awaitRunning(ctx, keys, call.ownOnly)
+	c.awaitRunning(ctx, call.inputs)
 	running := make(chan struct{})
 	defer close(running)
-	entries := make([]*cacheEntry, len(keys))
+	entries := make([]*cacheEntry, len(call.inputs))
 	var missing []int // the first index of each input that has to be embedded
 	var inputs []string
 	ofThisCall := map[cacheKey]*cacheEntry{}
-	for i, key := range keys {
-		if found := c.find(key, call.ownOnly); found != nil && found.running == nil {
-			entries[i] = found
-			continue
+	for i, input := range call.inputs {
+		entry := c.find(input)
+		if entry == nil || entry.running != nil {
+			entry = ofThisCall[input.key.ofAnyOwner()]
 		}
-		if ofThisCall[key.ofAnyOwner()] == nil {
-			ofThisCall[key.ofAnyOwner()] = &cacheEntry{running: running}
+		if entry == nil {
+			entry = &cacheEntry{running: running}
+			ofThisCall[input.key.ofAnyOwner()] = entry
 			missing = append(missing, i)
-			inputs = append(inputs, call.inputs[i])
+			inputs = append(inputs, input.text)
 		}
-		entries[i] = ofThisCall[key.ofAnyOwner()]
+		entry.sharedBelow = max(entry.sharedBelow, call.nextSnippet)
+		entries[i] = entry
 	}
 	if c.entries == nil || c.bytes > cacheBytes {
 		c.entries = map[cacheKey]*cacheEntry{}
@@ -104,8 +127,8 @@ func (c *storedCache) vectors(ctx context.Context, call cachedCall) (vectors []s
 	into := c.entries
 	publish := func() {
 		for _, i := range missing {
-			into[keys[i]] = entries[i]
-			into[keys[i].ofAnyOwner()] = entries[i]
+			into[call.inputs[i].key] = entries[i]
+			into[call.inputs[i].key.ofAnyOwner()] = entries[i]
 		}
 	}
 	if !call.remote {
@@ -135,16 +158,16 @@ func (c *storedCache) vectors(ctx context.Context, call cachedCall) (vectors []s
 	for _, entry := range entries {
 		vectors = append(vectors, entry.vector)
 	}
-	return vectors, len(keys) - len(missing), nil
+	return vectors, len(entries) - len(missing), nil
 }
 
 // awaitRunning waits until no other call is embedding one of the inputs, but at most for reuseWait. The caller has
 // published no entry yet, so two calls never wait for each other. c.mu must be held, and is released meanwhile.
-func (c *storedCache) awaitRunning(ctx context.Context, keys []cacheKey, ownOnly bool) {
+func (c *storedCache) awaitRunning(ctx context.Context, inputs []cachedInput) {
 	ctx, cancel := context.WithTimeout(ctx, reuseWait)
 	defer cancel()
-	for i := 0; i < len(keys) && ctx.Err() == nil; i++ {
-		found := c.find(keys[i], ownOnly)
+	for i := 0; i < len(inputs) && ctx.Err() == nil; i++ {
+		found := c.find(inputs[i])
 		if found == nil || found.running == nil {
 			continue
 		}
@@ -159,16 +182,15 @@ func (c *storedCache) awaitRunning(ctx context.Context, keys []cacheKey, ownOnly
 	}
 }
 
-// find returns an entry whose call is running, or whose vector may be reused; otherwise nil. c.mu must be held.
-func (c *storedCache) find(key cacheKey, ownOnly bool) *cacheEntry {
-	if !ownOnly {
-		key = key.ofAnyOwner()
+// find returns a usable entry that an input may read, or nil. c.mu must be held.
+func (c *storedCache) find(input cachedInput) *cacheEntry {
+	if own := c.entries[input.key]; own.isUsable() {
+		return own
 	}
-	found := c.entries[key]
-	if found == nil || found.running == nil && (found.vector == nil || time.Since(found.madeAt) > reuseTime) {
-		return nil
+	if shared := c.entries[input.key.ofAnyOwner()]; shared.isUsable() && input.number < shared.sharedBelow {
+		return shared
 	}
-	return found
+	return nil
 }
 
 // ClearCaches forgets the vectors of all searches and snippets, for a purge.

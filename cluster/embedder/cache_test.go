@@ -85,7 +85,7 @@ func TestEqualTextsAreEmbeddedOnceUntilTheCacheIsVoid(t *testing.T) {
 	}
 }
 
-// Whatever calls overlap or fail, each input gets its own vector, and a search gets none that only others have stored.
+// Whatever calls overlap or fail, each input gets its own vector, and a search gets none that others have stored.
 func TestTheCacheNeverMixesVectorsUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cache storedCache
@@ -105,11 +105,16 @@ func TestTheCacheNeverMixesVectorsUp(t *testing.T) {
 func checkRandomCall(t *testing.T, cache *storedCache, random *rand.Rand) {
 	owner := fair.Owner(fmt.Sprint("user/", random.IntN(3)))
 	c := &snippet.Collection{Revision: random.Uint64N(2)}
-	call := cachedCall{ownOnly: random.IntN(3) == 0, remote: random.IntN(3) == 0}
+	isSearch := random.IntN(3) == 0
+	call := cachedCall{remote: random.IntN(3) == 0}
+	number := uint64(notWaiting)
+	if !isSearch {
+		number = random.Uint64N(100)
+		call.nextSnippet = number + 1 + random.Uint64N(100)
+	}
 	for range 1 + random.IntN(4) {
 		input := fmt.Sprint(random.IntN(60))
-		call.inputs = append(call.inputs, input)
-		call.keys = append(call.keys, keyOf(c, owner, input))
+		call.inputs = append(call.inputs, cachedInput{text: input, key: keyOf(c, owner, input), number: number})
 	}
 	fails := random.IntN(5) == 0
 	call.embed = func(inputs []string) (made []snippet.Vector, err error) {
@@ -124,14 +129,60 @@ func checkRandomCall(t *testing.T, cache *storedCache, random *rand.Rand) {
 	}
 	vectors, _, err := cache.vectors(context.Background(), call)
 	if err != nil && !fails || err == nil && len(vectors) != len(call.inputs) {
-		t.Errorf("%d vectors for %q: %v", len(vectors), call.inputs, err)
+		t.Errorf("%d vectors for %v: %v", len(vectors), call.inputs, err)
 	}
 	for i, v := range vectors {
 		var input, madeFor string
 		var revision uint64
 		_, _ = fmt.Sscan(string(v), &input, &revision, &madeFor)
-		if input != call.inputs[i] || revision != c.Revision || call.ownOnly && madeFor != string(owner) {
+		if input != call.inputs[i].text || revision != c.Revision || isSearch && madeFor != string(owner) {
 			t.Errorf("%+v got %q", call, v)
 		}
 	}
+}
+
+// Ben's write comes while Ana's text is being embedded, and afterwards. It must take as long as for any other text.
+func TestAWriteIsNoFasterForWhatAnotherOwnerHasStored(t *testing.T) {
+	for _, delay := range []time.Duration{70 * time.Millisecond, time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			const secret = "I am allergic to nuts."
+			n, m := &memory{}, slowModel()
+			embedding(t, n, m, Options{})
+			n.add(0, "ana>"+secret)
+			time.Sleep(delay)
+			n.add(0, "ben>"+secret)
+			time.Sleep(time.Second)
+			if n.embedded(0) != 2 || m.count(secret) != 2 {
+				t.Errorf("after %v: %d vectors from %d calls", delay, n.embedded(0), m.count(secret))
+			}
+		})
+	}
+}
+
+func TestAnImportForManyOwnersEmbedsATextOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := &memory{}, slowModel()
+		embedding(t, n, m, Options{})
+		var texts []string
+		for i := range 1000 {
+			texts = append(texts, fmt.Sprintf("user%d>rule %d", i/10, i%10))
+		}
+		n.add(0, texts...)
+		time.Sleep(time.Second)
+		if n.embedded(0) != 1000 || m.count("rule 0") != 1 || m.count("rule 9") != 1 {
+			t.Errorf("%d vectors from %v", n.embedded(0), m.calledWith)
+		}
+	})
+}
+
+func TestSearchesForAStoredTextShareOneCallDespiteAPrefix(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, m := &memory{}, slowModel()
+		e, _ := embedding(t, n, m, Options{QueryPrefix: "query "})
+		askAs(t, e, "ana", "tea")
+		askAs(t, e, "ana", "tea")
+		if calls := m.count("query tea"); calls != 1 {
+			t.Errorf("two searches took %d calls", calls)
+		}
+	})
 }

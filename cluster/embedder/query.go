@@ -55,14 +55,15 @@ func (e *Embedders) query(ctx context.Context, m *model, c *snippet.Collection, 
 		return e.queueQuery(ctx, m, input, m.embedAndCacheQuery)
 	}
 	// A stored text stays out of the cache of queries, where any owner's search would find it.
-	if !m.embedsQueriesLikeSnippets() {
-		return e.queueQuery(ctx, m, input, m.embedQuery)
-	}
-	if v := e.askLeader(ctx, m, c, by, text); v != nil {
-		return v, nil
+	key := keyOf(c, ownerOfStored(c, by), input)
+	key.forQuery = !m.embedsQueriesLikeSnippets()
+	if !key.forQuery {
+		if v := e.askLeader(ctx, m, c, by, text); v != nil {
+			return v, nil
+		}
 	}
 	vectors, _, err := m.stored.vectors(ctx, cachedCall{
-		inputs: []string{input}, keys: []cacheKey{keyOf(c, ownerOfStored(c, by), input)}, ownOnly: true,
+		inputs: []cachedInput{{text: input, key: key, number: notWaiting}},
 		embed: func([]string) ([]snippet.Vector, error) {
 			v, err := e.queueQuery(ctx, m, input, m.embedQuery)
 			return []snippet.Vector{v}, err

@@ -36,8 +36,9 @@ type memory struct {
 
 type memoryCollection struct {
 	snippet.Collection
-	title   string   // of all its documents
-	texts   []string // by number; "" if deleted. What stands before a colon is the owner.
+	title string // of all its documents
+	// texts are by number; "" if deleted. What stands before ":" or ">" is the owner. ">" cuts it from the text.
+	texts   []string
 	vectors map[uint64][]byte
 	// changedAt is the index of its last write.
 	changedAt uint64
@@ -166,6 +167,9 @@ func (n *memory) WithoutVector(
 			found := snippet.NumberedText{Number: number, Document: document, Title: c.title, Content: text}
 			if owner, _, ok := strings.Cut(text, ":"); ok {
 				found.Owner = snippet.Owner{Type: "user", ID: owner}
+			}
+			if owner, content, ok := strings.Cut(text, ">"); ok {
+				found.Owner, found.Content = snippet.Owner{Type: "user", ID: owner}, content
 			}
 			list = append(list, found)
 		}
