@@ -2,7 +2,9 @@ package embedder
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -135,6 +137,35 @@ func TestAWriteDoesNotWaitForAFrozenHelper(t *testing.T) {
 			t.Errorf("%d of 20 texts have a vector; some were lent: %v", n.embedded(1), lent.Load())
 		}
 	})
+}
+
+func TestAHelpersFaultyAnswerIsNotStored(t *testing.T) {
+	own := localOptions(t, 1, Options{Concurrency: 1})
+	texts := reports("ana", 160)
+	for name, spoil := range map[string]func(vectors [][]byte) [][]byte{
+		"a vector too few": func(v [][]byte) [][]byte { return v[1:] },
+		"a short vector":   func(v [][]byte) [][]byte { return append(v[1:], v[0][4:]) },
+		"zeros":            func(v [][]byte) [][]byte { return append(v[1:], make([]byte, len(v[0]))) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			other := startEmbedders(t, &memory{}, own)
+			n := &leaderOfTwo{memory: &memory{}, serve: func(ctx context.Context, request []byte) ([]byte, error) {
+				body, err := other.ServePeer(ctx, request)
+				var response peerResponse
+				if err := cmp.Or(err, json.Unmarshal(body, &response)); err != nil {
+					return nil, err
+				}
+				return json.Marshal(peerResponse{Vectors: spoil(response.Vectors)})
+			}}
+			n.add(0, texts...)
+			e := startEmbedders(t, n, own)
+			time.Sleep(20 * batchTime)
+			p := e.Progress(&snippet.Collection{Embedder: "e"})
+			if n.embedded(0) != len(texts) || n.calls.Load() != 1 || p.PerSecondByNode["n2"] > 0 || p.Refused > 0 {
+				t.Errorf("with %s: %d vectors after %d loans: %+v", name, n.embedded(0), n.calls.Load(), p)
+			}
+		})
+	}
 }
 
 func TestCallsOfAModelServerStayWithTheLeader(t *testing.T) {

@@ -346,7 +346,8 @@ func TestTextsThatAModelRefuses(t *testing.T) {
 				calls, tries := len(m.times()), m.count(row.bad)
 				n.add(0, "the last text")
 				time.Sleep(time.Hour)
-				if more := m.count(row.bad) - tries; more > 6 || m.count("the last text") != 1 || n.embedded(0) != 62 {
+				// Up to four revisits fall into the hour. Each takes two calls, or more if the circuit breaker trips.
+				if more := m.count(row.bad) - tries; more > 12 || m.count("the last text") != 1 || n.embedded(0) != 62 {
 					t.Errorf("an hour took %d more calls for the bad text; %d texts have a vector", more, n.embedded(0))
 				}
 				t.Logf("%d calls, %d for a text that fails, %d for a long one",
