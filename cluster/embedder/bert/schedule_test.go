@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"reflect"
 	"runtime"
 	"slices"
 	"strconv"
@@ -150,5 +151,18 @@ func TestOnlyABacklogPausesToStayWithinACPUQuota(t *testing.T) {
 	defer cancel()
 	if _, err := e.Embed(ctx, Background, letters(60)); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the backlog has ignored the quota: %v", err)
+	}
+}
+
+func TestPausesChangeNoVector(t *testing.T) {
+	e := load(t, berttest.Encoder(1))
+	want, err := e.Embed(t.Context(), Background, letters(60))
+	if err != nil {
+		t.Fatal(err)
+	}
+	SetCPUQuota(0.01)
+	defer SetCPUQuota(0)
+	if got, err := e.Embed(t.Context(), Background, letters(60)); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("the vectors differ under a quota: %v", err)
 	}
 }
