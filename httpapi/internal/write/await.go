@@ -141,10 +141,15 @@ type Texts struct {
 	from   int
 	// retitled stands for all texts of the document, which are embedded together with its title.
 	retitled bool
+	// needsVector is set if one of the texts is known not to be blank.
+	needsVector bool
 }
 
-// embedded reports whether each of the texts has its vector or is gone. If waitingWillDo is set, a vector of the new
-// model counts too, although searches don't use that model until the switch.
+// isBlank reports whether the embedder skips a text, which then never gets a vector.
+func isBlank(text string) bool { return strings.TrimSpace(text) == "" }
+
+// embedded reports whether each of the texts has its vector, is blank or is gone. If waitingWillDo is set, a vector of
+// the new model counts too, although searches don't use that model until the switch.
 func (w Texts) embedded(ctx context.Context, v query.View, coll uint32, waitingWillDo bool) (bool, error) {
 	doc, err := query.Document(v, coll, w.key)
 	if err != nil {
@@ -154,14 +159,15 @@ func (w Texts) embedded(ctx context.Context, v query.View, coll uint32, waitingW
 	if doc == nil || doc.EmbeddedCount == doc.SnippetCount {
 		return true, nil
 	}
-	allPending := doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount
-	if (w.retitled || allPending) && !waitingWillDo {
+	allPending := w.needsVector && doc.EmbeddedCount == 0 && len(w.hashes) == doc.SnippetCount
+	if allPending && !waitingWillDo {
 		return false, nil
 	}
 	snippets, err := v.Snippets(ctx, coll, doc, min(w.from, doc.SnippetCount), len(w.hashes), false)
 	same := func(s snippet.Snippet, hash []byte) bool { return bytes.Equal(s.ContentHash[:], hash) }
 	moved := !slices.EqualFunc(snippets, w.hashes, same) // later writes may have moved or replaced some of them
-	if err == nil && (moved || w.retitled) {
+	// A new title has no hashes, so all snippets have already been read for it.
+	if err == nil && moved && !w.retitled {
 		snippets, err = v.Snippets(ctx, coll, doc, 0, doc.SnippetCount, false)
 	}
 	written := map[string]bool{}
@@ -170,7 +176,7 @@ func (w Texts) embedded(ctx context.Context, v query.View, coll uint32, waitingW
 	}
 	pending := func(s snippet.Snippet) bool {
 		hasVector := s.Embedded || s.Waiting && waitingWillDo
-		return !hasVector && (w.retitled || written[string(s.ContentHash[:])])
+		return !hasVector && !isBlank(s.Content) && (w.retitled || written[string(s.ContentHash[:])])
 	}
 	return !slices.ContainsFunc(snippets, pending), err
 }
@@ -181,6 +187,7 @@ func (p *Proposal) Texts(result *command.Result) (all []Texts) {
 		texts := Texts{key: key, from: max(from, 0)}
 		for _, s := range snippets {
 			texts.hashes = append(texts.hashes, s.GetContentHash())
+			texts.needsVector = texts.needsVector || !isBlank(s.GetContent())
 		}
 		if len(texts.hashes) > 0 {
 			all = append(all, texts)
