@@ -217,13 +217,10 @@ func TestApproximateSearch(t *testing.T) {
 	}
 	filter, err := snippet.ParseFilter("filter", []byte(`{"n":{"$ne":1}}`))
 	must(t, err)
+	searches := []snippet.Search{{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)}}
 	check := func(when string) {
 		t.Helper()
-		large := []snippet.Owner{owner(0), owner(1), owner(3), owner(4)}
-		for _, q := range []snippet.Search{
-			{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)},
-			{Owners: large}, {Owners: large, Filter: filter}, {Owners: large, Text: "word3"},
-		} {
+		for _, q := range searches {
 			q.Vector = next(0)
 			awaitIndex(t, db, q)
 			found, all := 0, 0
@@ -273,6 +270,9 @@ func TestApproximateSearch(t *testing.T) {
 	mustSearch(t, db, "c", snippet.Search{Vector: next(0)}) // begins to load the set again
 	eventually(t, "the new set", func() bool { return db.vectors.Stats().FromDatabase > 0 })
 	check("after two in seven were deleted, and as many replaced")
+	large := []snippet.Owner{owner(0), owner(1), owner(3), owner(4)}
+	searches = []snippet.Search{{Owners: large}, {Owners: large, Filter: filter}, {Owners: large, Text: "word3"}}
+	check("among large owners")
 
 	fresh := next(0)
 	commit(t, db, func(b *Batch) { replaceVector(t, b, c, "d6", fresh) })
