@@ -31,7 +31,8 @@ func allowedWhenLow(c *command.Command) bool {
 		})
 	case *command.Command_Resolve, *command.Command_Finish, *command.Command_Forget,
 		*command.Command_SetLevel, *command.Command_SetCatalog, *command.Command_SetSlots,
-		*command.Command_RemoveTombstones, *command.Command_Purge, *command.Command_DiscardChunks:
+		*command.Command_RemoveTombstones, *command.Command_Purge, *command.Command_DiscardChunks,
+		*command.Command_ClearUnsettled:
 		return true
 	}
 	return false

@@ -8,9 +8,8 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// When a fact is replaced, its former version is given the expiry of the new version (httpapi/internal/facts). That
-// inherited expiry is meant only for the replaced text, so it must be undone if the document gets another text. This is
-// done here because any write may change the text, and only the state machine sees all writes.
+// Below format level 14, a former version of a fact was given the expiry of its successor. That inherited expiry is
+// meant only for the replaced text, so it must be undone if the document gets another text.
 
 // maxExpiresMs is the end of the year 9999, the last time that the API can show.
 const maxExpiresMs = 253_402_300_799_999
@@ -22,7 +21,7 @@ func (c *change) restoreOwnExpiry(d *snippet.Document) {
 	if !c.textChanged || !keepsExpiry || c.sys.level < command.OwnExpiryLevel {
 		return
 	}
-	mark := objectOf(objectOf(c.stored.Metadata)["_snipdb_replaced_text"])
+	mark := objectOf(objectOf(c.stored.Metadata)[snippet.MarkField])
 	if string(mark["expires_ms"]) != strconv.FormatInt(d.ExpiresMs, 10) {
 		return
 	}

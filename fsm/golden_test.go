@@ -193,6 +193,41 @@ func defaultEmbedderEntries() [][]*command.Command {
 	}
 }
 
+// linkEntries is a small log in which ordinary writes change the versions of a fact.
+func linkEntries() [][]*command.Command {
+	const (
+		fact   = `{"text_sha256":"h"}`
+		former = `{"_snipdb_replaced_by":"new","_snipdb_replaced_text":{"by":"new","returns_ms":0},"text_sha256":"h"}`
+	)
+	as := func(links command.Links, m *command.Mutation) *command.Mutation {
+		m.Links = links
+		return m
+	}
+	put := func(links command.Links, id, content, metadata string) *command.Mutation {
+		m := putDoc(id, text(content))
+		m.GetPutDocument().Metadata = []byte(metadata)
+		return as(links, m)
+	}
+	follow := command.Links_FOLLOW
+	firstRow := &command.ClearUnsettled{Keys: []string{"000000000000000300000000"}}
+	return [][]*command.Command{
+		{setLevel(13)},
+		{mutation(put(0, "new", "B", fact))},
+		{setLevel(14)},
+		{mutation(put(command.Links_PLANNED, "old", "A", former))},
+		{mutation(put(follow, "old", "A", ""))}, // it keeps its link
+		{mutation(put(0, "old", "A", fact))},    // a node of level 13 restores it
+		{mutation(put(command.Links_SETTLE, "old", "A", former))},
+		{keyed("k1", "r", mutation(put(follow, "old", "edited", former)))},
+		{keyed("k1", "r", mutation(put(follow, "old", "edited", former)))},
+		{mutation(put(follow, "new", "C", ""))},
+		{mutation(as(follow, deleteDoc("new")))},
+		{batchOf(as(command.Links_PUT_AGAIN, deleteDoc("old")), put(follow, "old", "D", ""))},
+		{mutation(as(follow, deleteDoc("old")))},
+		{proposed(&command.Command{Op: &command.Command_ClearUnsettled{ClearUnsettled: firstRow}})},
+	}
+}
+
 func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 	for name, log := range map[string][][]*command.Command{
 		"golden-v1.txt": goldenEntries(), "golden-v2.txt": newEntries(), "golden-v3.txt": settingEntries(),
@@ -212,6 +247,7 @@ func TestResultsAndRowsAreThoseOfTheGoldenFiles(t *testing.T) {
 		"golden-v13-brief.txt": briefEntries(),
 
 		"golden-v14-embedder.txt": defaultEmbedderEntries(),
+		"golden-v14-links.txt":    linkEntries(),
 	} {
 		t.Run(name, func(t *testing.T) { checkGolden(t, name, log) })
 	}

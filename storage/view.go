@@ -246,7 +246,10 @@ func (v *View) System(key string) ([]byte, error) {
 }
 
 // SystemPrefix returns the system rows whose keys begin with prefix, in order.
-func (v *View) SystemPrefix(prefix string) ([]KV, error) {
+func (v *View) SystemPrefix(prefix string) ([]KV, error) { return v.FirstSystemRows(prefix, -1) }
+
+// FirstSystemRows is SystemPrefix for at most limit rows. A negative limit means all.
+func (v *View) FirstSystemRows(prefix string, limit int) ([]KV, error) {
 	s, err := v.begin()
 	if err != nil {
 		return nil, err
@@ -255,6 +258,9 @@ func (v *View) SystemPrefix(prefix string) ([]KV, error) {
 	lo := appendSystemKey(nil, prefix)
 	var rows []KV
 	for key, value := range s.rows(context.Background(), cfMeta, lo, prefixEnd(lo), 0, &err) {
+		if len(rows) == limit {
+			break
+		}
 		rows = append(rows, KV{Key: string(key[1:]), Value: append([]byte{}, value...)})
 	}
 	return rows, err

@@ -37,7 +37,7 @@ func (rt *router) split(
 	part := func(shard string) *command.Mutation {
 		p := parts[shard]
 		if p == nil {
-			p = &command.Mutation{Collection: m.GetCollection(), Condition: m.GetCondition()}
+			p = &command.Mutation{Collection: m.GetCollection(), Condition: m.GetCondition(), Links: m.GetLinks()}
 			if catalog != nil {
 				p.Place = &command.Place{Move: catalog.GetMove()}
 			}

@@ -23,7 +23,7 @@ var keySeed = maphash.MakeSeed()
 func (c *Command) ConflictKey() ConflictKey {
 	switch op := c.GetOp().(type) {
 	case *Command_Tick, *Command_SetIdEntries, *Command_FenceIdEntries, *Command_Resolve, *Command_Forget,
-		*Command_StageChunk, *Command_DiscardChunks:
+		*Command_StageChunk, *Command_DiscardChunks, *Command_ClearUnsettled:
 		return 0
 	case *Command_Mutation:
 		if op.Mutation.GetSetVectors() != nil || op.Mutation.GetDropVectors() != nil {
