@@ -149,10 +149,8 @@ func (n *node) wantCheapRecalls(t *testing.T, want ...string) {
 	t.Helper()
 	for _, body := range []string{`{}`, `{"text":"Ana"}`} {
 		var out wire.RecallResult
-		for range 2 { // the first call may look for edited versions
-			n.reads.Store(0)
-			n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
-		}
+		n.reads.Store(0)
+		n.want(t, 200, &out, "POST", "/v1/collections/c/recall", body)
 		var got []string
 		for _, f := range out.Facts {
 			got = append(got, f.ID)
@@ -167,51 +165,34 @@ func (n *node) wantCheapRecalls(t *testing.T, want ...string) {
 func TestARecallCostsWhatTheCurrentFactsDo(t *testing.T) {
 	const long = "Ana has a dog, which is a longer text than any ticket, and so it ranks last."
 	n := startNode(t, nil)
-	for range 2 { // the node's cache must not outlive the collection
-		n.remember(t, `{"id":"dog","text":"`+long+`"}`)
-		n.remember(t, `{"id":"home","text":"At home, `+long+`"}`)
-		n.remember(t, `{"id":"trip","text":"Away.","days":1,"replaces":["home"]}`)
-		n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/trip", "")
-		n.putChain(t, 1000)
-		n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v500/snippets/0", `{"content":"`+long+`"}`)
-		n.want(t, 200, nil, "POST", "/v1/collections/c/docs/v600/snippets", `{"content":"appended"}`)
-		// The list must pass many newer former versions before it gets to the edited ones.
-		for i := range 50 {
-			n.want(t, 200, nil, "PATCH", fmt.Sprint("/v1/collections/c/docs/v", 700+i), `{"title":"touched"}`)
-		}
-		n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v999")
-
-		n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v900/snippets/0", `{"content":"`+long+`"}`)
-		n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v900", "v999")
-		n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+	n.remember(t, `{"id":"dog","text":"`+long+`"}`)
+	n.remember(t, `{"id":"home","text":"At home, `+long+`"}`)
+	n.remember(t, `{"id":"trip","text":"Away.","days":1,"replaces":["home"]}`)
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/trip", "")
+	n.putChain(t, 1000)
+	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v500/snippets/0", `{"content":"`+long+`"}`)
+	n.want(t, 200, nil, "POST", "/v1/collections/c/docs/v600/snippets", `{"content":"appended"}`)
+	// The list must pass many newer former versions before it gets to the edited ones.
+	for i := range 50 {
+		n.want(t, 200, nil, "PATCH", fmt.Sprint("/v1/collections/c/docs/v", 700+i), `{"title":"touched"}`)
 	}
+	n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v999")
+
+	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/v900/snippets/0", `{"content":"`+long+`"}`)
+	n.wantCheapRecalls(t, "dog", "home", "v500", "v600", "v900", "v999")
 }
 
-func TestMoreEditedVersionsThanTheCacheHoldsAreAllCurrent(t *testing.T) {
+// Below format level 14, a filter can't tell which links hide their versions, and an edited version may be among them.
+func TestUndatedLinksCrowdOutNoCurrentFact(t *testing.T) {
 	n := startNode(t, nil)
-	n.putChain(t, 900)
-	const edited = maxEditedHashes + 2
-	for i := range edited {
-		path := fmt.Sprint("/v1/collections/c/docs/v", i, "/snippets/0")
-		n.want(t, 200, nil, "PATCH", path, `{"content":"Ana has a text that is longer than those of the tickets."}`)
-	}
-	var out wire.RecallResult
-	n.want(t, 200, &out, "POST", "/v1/collections/c/recall", `{"text":"Ana","limit":100}`)
-	if len(out.Facts) != edited+1 {
-		t.Errorf("recall returns %d facts, want %d", len(out.Facts), edited+1)
-	}
-}
-
-// Without the cache, the last resort of a recall is a filter that must let a returned fact pass.
-func TestAReturnedFactIsFoundWhileTheEditedVersionsAreUnknown(t *testing.T) {
-	n := startNode(t, nil)
+	n.upgrading = true
 	n.remember(t, `{"id":"home","text":"Ana lives in a small house in Lyon."}`)
 	n.remember(t, `{"id":"trip","text":"Away.","days":1,"replaces":["home"]}`)
 	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/trip", "")
-	n.putChain(t, maxEditedHashes+2)
-	for i := range maxEditedHashes + 1 {
-		n.want(t, 200, nil, "PATCH", fmt.Sprint("/v1/collections/c/docs/v", i, "/snippets/0"), `{"content":"edited"}`)
-	}
+	n.putChain(t, 66)
 	n.putLinked(t, 0, 1000, "Ana", func(int) string { return "gone" })
 	n.wantFacts(t, `{"text":"Ana"}`, "Ana has ticket 65|Ana lives in a small house in Lyon.")
+	if got := n.searchedIDs(t, `"text":"Ana"`, 100); !slices.Equal(got, []string{"v65", "home"}) {
+		t.Errorf("a search finds %q", got)
+	}
 }

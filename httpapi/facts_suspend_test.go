@@ -44,6 +44,25 @@ func TestATemporaryFactSuspendsAPermanentOne(t *testing.T) {
 	n.wantHistory(t, "Lyon")
 }
 
+func TestAShortTripShortensNoLongerStay(t *testing.T) {
+	n := startNode(t, nil)
+	n.remember(t, `{"id":"lyon","text":"Lyon"}`)
+	stay := n.remember(t, `{"id":"berlin","text":"Berlin","days":90,"replaces":["lyon"]}`)
+	if got := n.remember(t, `{"id":"rome","text":"Rome","days":2,"replaces":["berlin"]}`); len(got.Returning) != 1 {
+		t.Errorf("the response is %+v", got)
+	}
+	n.wantHistory(t, "Berlin>Rome", "Lyon>Berlin", "Rome")
+	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/rome", `{"expires_at":"2001-01-01T00:00:00Z"}`)
+	var out wire.RecallResult
+	n.want(t, 200, &out, "POST", "/v1/collections/c/recall", `{}`)
+	if len(out.Facts) != 1 || out.Facts[0].ExpiresAt.UnixMilli() != stay.ExpiresAt.UnixMilli() {
+		t.Errorf("the facts are %+v, want the stay until %v", out.Facts, stay.ExpiresAt)
+	}
+	// The overwritten home goes on waiting for the stay, and doesn't return together with it.
+	n.remember(t, `{"id":"lyon","text":"Pisa","days":2,"replaces":["berlin"]}`)
+	n.wantHistory(t, "Berlin>Pisa", "Lyon>Berlin", "Pisa")
+}
+
 // putFact stores a permanent fact that was created a minute ago.
 func (n *node) putFact(t *testing.T, id, text string) {
 	t.Helper()
@@ -105,7 +124,7 @@ func TestAFactThatBecomesTemporarySuspendsWhatItHasReplaced(t *testing.T) {
 	n.remember(t, `{"text":"Rome","replaces":["desk"]}`)
 	n.remember(t, `{"id":"place","text":"Rome","days":7}`)
 	n.want(t, 200, nil, "POST", forgetPath, `{"ids":["place"]}`)
-	n.wantHistory(t, "Another fact lets the clock advance.", "Desk", "Lyon", "Office>Desk")
+	n.wantHistory(t, "Another fact lets the clock advance.", "Desk", "Lyon", "Office>Desk", "Porto>Lyon")
 }
 
 // Each way begins with the fact or the ordinary document "home", and ends with a trip of seven days.
@@ -114,6 +133,7 @@ func TestTheHomeReturnsHoweverTheTripWasStored(t *testing.T) {
 	const overwrite = `{"id":"home","text":"Rome","days":7}`
 	const move = `{"id":"rome","text":"Rome","replaces":["home"]}`
 	const patch = `{"expires_at":"2999-01-01T00:00:00Z"}`
+	tomorrow := toJSON(t, map[string]any{"expires_at": time.Now().AddDate(0, 0, 1)})
 	n := startNode(t, nil)
 	for name, calls := range map[string][]string{
 		"said again":             {trip, `{"text":"Rome"}`},
@@ -121,14 +141,14 @@ func TestTheHomeReturnsHoweverTheTripWasStored(t *testing.T) {
 		"stored first":           {`{"text":"Rome"}`, trip, trip},
 		"replaced first":         {move, trip},
 		"overwritten":            {overwrite, overwrite},
-		"overwritten twice":      {`{"id":"home","text":"Pisa","days":9}`, overwrite},
+		"overwritten twice":      {`{"id":"home","text":"Pisa","days":6}`, overwrite},
 		"overwritten as it waits": {
-			`{"id":"pisa","text":"Pisa","days":9,"replaces":["home"]}`,
+			`{"id":"pisa","text":"Pisa","days":6,"replaces":["home"]}`,
 			`{"id":"home","text":"Rome","days":7,"replaces":["pisa"]}`,
 		},
 		"replaced by its id":    {`{"id":"home","text":"Rome","days":7,"replaces":["home"]}`},
 		"patched and shortened": {move, patch, `{"id":"rome","text":"Rome","days":7}`},
-		"patched and replaced":  {move, patch, `{"text":"Pisa","days":7,"replaces":["rome"]}`},
+		"patched and replaced":  {move, tomorrow, `{"text":"Pisa","days":7,"replaces":["rome"]}`},
 	} {
 		for _, kind := range []string{"fact", "document"} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
@@ -140,7 +160,7 @@ func TestTheHomeReturnsHoweverTheTripWasStored(t *testing.T) {
 				}
 				var last wire.Fact
 				for _, body := range calls {
-					if body == patch {
+					if body == patch || body == tomorrow {
 						n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/rome", body)
 						continue
 					}
@@ -239,7 +259,8 @@ type tripModel struct {
 	random *rand.Rand
 	// days has the lifetimes of the current facts.
 	days map[string]int
-	// waitsFor maps a suspended fact to the current fact after which it returns.
+	// waitsFor maps a permanent fact to the current fact after which it returns. A temporary fact is replaced only by one
+	// that lasts as long; package facttest has the other cases.
 	waitsFor map[string]string
 	// stored has all versions, as the node has listed them after the last call.
 	stored map[string]wire.Fact
@@ -320,6 +341,11 @@ func (m *tripModel) create() {
 	replaced := m.some(m.random.IntN(3), m.current())
 	in := wire.RememberInput{Text: fmt.Sprint("fact", len(m.calls))}
 	days := []int{0, 0, 1, 3, 7, 99_999}[m.random.IntN(6)]
+	for _, old := range replaced {
+		if days != 0 && m.days[old] != forGood {
+			days = max(days, m.days[old])
+		}
+	}
 	in.Days = float64(days)
 	switch way := m.random.IntN(4); {
 	case len(replaced) > 0 && way == 0:

@@ -196,6 +196,6 @@ func renderToken(t *command.Token) wire.Token {
 		Collections: t.GetCollections(),
 		Owner:       jsonbody.Owner(write.OwnerOf(t.GetOwner())),
 		CreatedAt:   jsonbody.Time(t.GetCreatedMs()),
-		ExpiresAt:   optionalTime(t.GetExpiresMs()),
+		ExpiresAt:   jsonbody.OptionalTime(t.GetExpiresMs()),
 	}
 }

@@ -50,9 +50,7 @@ type callArgs struct {
 	Metadata                     json.RawMessage
 	Where                        json.RawMessage
 	Count, Bytes                 int
-	Replaces                     []string
-	Days                         float64
-	KeepPermanent                bool `json:"keep_permanent"`
+	DryRun                       bool `json:"dry_run"`
 }
 
 type sharedRequest struct {
@@ -183,8 +181,7 @@ func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 		owner := OwnedBy(&wire.Owner{Type: a.Owner[0], ID: a.Owner[1]})
 		return first(cl.ImportFile(ctx, "notes", File{Name: a.Name, Data: []byte(a.Content)}, owner))
 	case "remember":
-		in := wire.RememberInput{Text: a.Text, Replaces: a.Replaces, Days: a.Days, KeepPermanent: a.KeepPermanent}
-		return first(cl.Remember(ctx, "notes", in))
+		return first(cl.Remember(ctx, "notes", wire.RememberInput{Text: a.Text}))
 	case "get":
 		if !a.Vectors {
 			return first(cl.GetDocument(ctx, "notes", a.ID))
@@ -226,7 +223,7 @@ func makeCall(t *testing.T, cl *Client, call string, a callArgs) (any, error) {
 		updated, _, err := cl.PatchMatching(ctx, "notes", filter, wire.MetadataPatch{Metadata: a.Metadata})
 		return updated, err
 	case "forget":
-		return first(cl.Forget(ctx, "notes", wire.ForgetInput{IDs: a.IDs}))
+		return first(cl.Forget(ctx, "notes", wire.ForgetInput{IDs: a.IDs, DryRun: a.DryRun}))
 	case "count":
 		found, err := first(cl.CountDocuments(ctx, "notes", filter, ""))
 		if err != nil {

@@ -17,7 +17,6 @@ func (c *Client) Remember(
 	ctx context.Context, coll string, in wire.RememberInput, opts ...WriteOption,
 ) (*wire.RememberResult, Meta, error) {
 	route := path("collections", coll, "remember")
-	in.KeepPermanent = len(in.Replaces) > 0 // a node of format level 12 keeps permanent facts only if asked to
 	out, meta, err := postDivisible[wire.RememberResult](ctx, c, route, in, opts)
 	if err == nil && out.Incomplete {
 		return nil, meta, errIncomplete(http.MethodPost, route, out.Notes...)

@@ -11,8 +11,8 @@ type RememberInput struct {
 	// current again.
 	Text string `json:"text"`
 	// Replaces has the ids of up to 500 facts that the text makes outdated. They stay as former versions. The new fact
-	// inherits their tags and metadata fields, except where the request gives its own. If it expires, those that don't
-	// are then current again.
+	// inherits their tags and metadata fields, except where the request gives its own. Those that last longer are
+	// current again when it expires.
 	Replaces []string `json:"replaces,omitempty"`
 	// Owner is the owner of the new fact and of the replaced facts. With a token for one owner, it defaults to that
 	// owner. A node refuses null together with replaces.
@@ -24,11 +24,10 @@ type RememberInput struct {
 	// Days is the fact's lifetime in days; above 36,500 the fact never expires. If days is absent, a new fact
 	// never expires. A request that replaces only facts that expire needs days.
 	Days float64 `json:"days,omitempty"`
-	// KeepPermanent is ignored, because permanent facts are always kept. The clients send it with replaces, for nodes
-	// that need it.
+	// KeepPermanent is ignored, because replacing changes no lifetime.
 	KeepPermanent bool `json:"keep_permanent,omitempty"`
 	// ID is an id of your choice. An existing document with this id is overwritten. Its text is kept as a former
-	// version only if replaces has the id too, or if it is permanent and the new fact expires.
+	// version only if replaces has the id too, or if it lasts longer than the new fact.
 	ID string `json:"id,omitempty"`
 	// IfAbsent refuses the request with already_exists if it would overwrite the document with that id.
 	IfAbsent bool `json:"if_absent,omitempty"`
@@ -43,7 +42,7 @@ type RememberResult struct {
 	ExpiresAt *Time  `json:"expires_at,omitempty"`
 	// Replaced has the ids from the request's replaces that are now former versions of this fact.
 	Replaced []string `json:"replaced,omitempty"`
-	// Returning has the ids of the permanent facts that will be current again when this fact expires.
+	// Returning has the ids of the replaced documents that will be current again when this fact expires.
 	Returning []string `json:"returning,omitempty"`
 	// Inherited is the metadata that the fact has inherited from the replaced facts.
 	Inherited json.RawMessage `json:"inherited,omitempty"`
@@ -165,6 +164,8 @@ type Fact struct {
 	// CurrentID is, for a former version, the id of the current version. It is absent if the links lead to no current
 	// fact.
 	CurrentID string `json:"current_id,omitempty"`
+	// ReturnsAt is, for a former version that outlives its successor, when it is current again.
+	ReturnsAt *Time `json:"returns_at,omitempty"`
 	// WillReturn has the facts, and the other replaced documents, that are current again when this fact expires.
 	WillReturn []Returning `json:"will_return,omitempty"`
 	// Before has the snippets that precede text, in the document's order, if the request has asked for neighbors.
@@ -178,15 +179,21 @@ type Returning struct {
 	ID string `json:"id"`
 	// Text is the first snippet.
 	Text string `json:"text"`
+	// Partial is true if the document has further snippets.
+	Partial bool `json:"partial,omitempty"`
+	// Ordinary is true if remember didn't write the document.
+	Ordinary bool `json:"ordinary,omitempty"`
 }
 
 // ForgetInput is the body of POST /v1/collections/{c}/forget.
 type ForgetInput struct {
-	// IDs has 1 to 1,000 ids. A current fact is deleted together with its former versions. The id of a former version
-	// deletes only that version, unless it waits for a temporary fact: then its own former versions are deleted too.
+	// IDs has 1 to 1,000 ids. Each document is deleted together with the facts that it has replaced for good, unless a
+	// later successor still replaces them.
 	IDs []string `json:"ids"`
 	// Owner is the owner of these facts. With a token for one owner, it defaults to that owner. A node refuses null.
 	Owner OwnerCondition `json:"owner,omitempty"`
+	// DryRun changes nothing. The response says what the request would delete and keep.
+	DryRun bool `json:"dry_run,omitempty"`
 }
 
 // ForgetResult is the response of POST …/forget.
@@ -194,6 +201,8 @@ type ForgetResult struct {
 	Forgotten []string `json:"forgotten"`
 	// FormerVersions is how many former versions were deleted in addition to the documents in forgotten.
 	FormerVersions int `json:"former_versions,omitempty"`
+	// FormerVersionIDs is set only in a dry run. It has the ids of the newest 100 of those former versions.
+	FormerVersionIDs []string `json:"former_version_ids,omitempty"`
 	// Kept has the ids of former versions that weren't deleted, because they were waiting for a temporary fact, or
 	// remember didn't write their text. They are current again.
 	Kept     []string `json:"kept,omitempty"`

@@ -81,6 +81,11 @@ const (
 	RequestCommandBefore Name = "request.command.before"
 	// The command has its result, which the request never learns.
 	RequestCommandAfter Name = "request.command.after"
+	// A write has changed a version of a fact, and a batch that settles its links comes next. The shard's leader
+	// settles the rest.
+	FactsSettle Name = "facts.settle.before"
+	// The leader has settled links, and not cleared their changes. The next leader finds nothing left to do for them.
+	FactsSettled Name = "facts.settle.after"
 )
 
 // Cross-shard transactions (package cluster/shards). These kill the coordinator.
@@ -257,7 +262,7 @@ const (
 	RestWaste Name = "rest.waste_bytes"
 	// Snippets in a segment of the text index.
 	WordsSnippets Name = "words.segment_snippets"
-	// Operations in one batch of remember or forget, from 1 to 1,000.
+	// Operations in one batch that changes the versions of a fact, from 1 to 1,000.
 	FactOperations Name = "facts.batch_operations"
 	// How far the node's wall clock is ahead, in milliseconds.
 	ClockOffset Name = "clock.offset_ms"
@@ -307,7 +312,7 @@ var points = map[Name]kind{
 	BootstrapAfter: plain, FoundingEnd: plain, JoinTakenIn: plain,
 	ProposeBefore: plain, ProposeAnswer: plain, TickBefore: plain, TickAfter: plain,
 	MemberChange: plain, HandOverBefore: plain, HandOverAfter: plain,
-	RequestCommandBefore: fallible, RequestCommandAfter: fallible,
+	RequestCommandBefore: fallible, RequestCommandAfter: fallible, FactsSettle: plain, FactsSettled: plain,
 	StartupRestored: plain, StartupDropped: plain, ConfigurationBeforeRename: plain,
 	TxnPrepared: plain, TxnCommitted: plain, TxnFinished: plain,
 	PartPrepare: plain, PartCommit: plain, PartFinish: plain,

@@ -3,7 +3,7 @@
 import { at, documentKey, Failure, mayWrite, ownedBy, ownerIn, parse, query } from "./api.js";
 import { hasOwnVectors, hasPoints, loadSettings, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
-import { currentOf, hasLink, headline, isGenerated, loadFacts, withHistories } from "./facts.js";
+import { currentOf, hasLink, headline, isGenerated, loadFacts, loadSuccessors, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
 import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
@@ -76,6 +76,11 @@ export function collectionPage(name, params, tools) {
    * @type {SearchRequest | undefined}
    */
   let sent;
+  /**
+   * The facts that `result` lacks, because only their former versions match.
+   * @type {import("./facts.js").Fact[]}
+   */
+  let successors = [];
   /** The offset of the next page of hits. */
   let offset = 0;
   let showsRequest = false;
@@ -165,7 +170,10 @@ export function collectionPage(name, params, tools) {
       response = await find({ ...sent, offset }, signal);
       offset += perPage;
     } else {
-      [sent, response] = await (like ? findSimilar(like, signal) : findText(signal));
+      const [asked, first] = await (like ? findSimilar(like, signal) : findText(signal));
+      const hasOperators = Boolean(first.required?.length || first.excluded?.length); // recall knows none
+      successors = like || hasOperators ? [] : await loadSuccessors(name, { ...asked, text }, first.hits, signal);
+      [sent, response] = [asked, first];
       offset = perPage;
       explained.clear();
     }
@@ -484,7 +492,7 @@ export function collectionPage(name, params, tools) {
         h(
           "p.sub",
           { role: "status" },
-          hits.length === 0 ? "Nothing found" : number,
+          hits.length + successors.length === 0 ? "Nothing found" : number,
           ` in ${duration(response.took_ms / 1000)}`,
         ),
         h(
@@ -511,7 +519,15 @@ export function collectionPage(name, params, tools) {
           null,
           `${counted(response.unembedded, "snippet has", "snippets have")} no vector yet, so their meaning is not found.`,
         ),
-      hits.length > 0 ? list(name, hits, controls) : h("p.empty", null, advice()),
+      successors.map((fact) =>
+        h(
+          "p.note.successor",
+          { dir: "auto" },
+          "A former version matches. It has been replaced by ",
+          h("a", { href: address(name, fact) }, headline(fact.text) || fact.id),
+        ),
+      ),
+      hits.length > 0 ? list(name, hits, controls) : successors.length === 0 && h("p.empty", null, advice()),
     );
   }
 

@@ -10,7 +10,7 @@ import { hasPoints, loadSettings } from "./collections.js";
 import { confirm } from "./dialog.js";
 import { h } from "./draw.js";
 import * as effects from "./effects.js";
-import { hasLink, headline, isFact, isGenerated, loadFacts, loadFormerVersions } from "./facts.js";
+import { hasLink, headline, isFact, isGenerated, loadFacts } from "./facts.js";
 import { ago, counted, exactlyAhead, excerpt, moment, ownerName } from "./format.js";
 import { address } from "./hits.js";
 import { hasPassedSince, pollMs, resting } from "./live.js";
@@ -76,7 +76,7 @@ export function documentPage(collection, id, params, tools) {
   let versions = new Map();
   /**
    * The facts that are current again when the document expires.
-   * @type {import("./facts.js").Fact[]}
+   * @type {{ id: string, text: string }[]}
    */
   let returning = [];
   /**
@@ -176,9 +176,8 @@ export function documentPage(collection, id, params, tools) {
 
   /** @param {Document} head */
   async function readVersions(head) {
-    versions = await loadFacts(collection, [head].filter(hasLink));
-    const former = head.expires_at ? await loadFormerVersions(collection, head) : [];
-    returning = former.filter((one) => one.returns_at);
+    versions = await loadFacts(collection, hasLink(head) || (head.expires_at && isFact(head)) ? [head] : []);
+    returning = versions.get(documentKey(head))?.will_return ?? [];
   }
 
   /** The document can be read without the settings, for example while another shard is down. */
@@ -367,7 +366,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Document} shown */
   async function removeDocument(shown) {
     const what = [
-      h("b", null, h("bdi", null, titleOf(shown))),
+      h("b", null, h("bdi", null, (isFact(shown) && headline(snippets[0]?.content ?? "")) || titleOf(shown))),
       shown.snippet_count > 1 ? `\nIt has ${counted(shown.snippet_count, "snippet")}. ` : "\n",
       "There is no undo.",
     ];
@@ -380,7 +379,7 @@ export function documentPage(collection, id, params, tools) {
       say(isFact(shown) ? "Fact forgotten" : "Document deleted");
       edit = undefined;
       if (open) location.hash = `#/${collection}`;
-    });
+    }, isFact(shown) ? "forgotten" : "deleted");
   }
 
   /** Deletes a fact with its history, or a former version without breaking the links. @param {Document} shown */
@@ -403,7 +402,7 @@ export function documentPage(collection, id, params, tools) {
   }
 
   /** @param {() => Promise<void>} deletion */
-  async function remove(deletion) {
+  async function remove(deletion, done = "deleted") {
     try {
       await deletion();
     } catch (error) {
@@ -411,6 +410,9 @@ export function documentPage(collection, id, params, tools) {
       if (error.code === "revision_mismatch") {
         await load();
         say(changedNow);
+      } else if (error.maybe) {
+        await load();
+        say(`${error.message} It may have been ${done}.`);
       } else {
         say(error.message);
       }
@@ -605,7 +607,7 @@ export function documentPage(collection, id, params, tools) {
       current && fact("Former version of", link(versions.get(documentKey(current)) ?? current)),
       own?.returns_at && fact("Returns", when(own.returns_at)),
       now.expires_at && fact("Expires", when(now.expires_at)),
-      returning.length > 0 && fact("Then current again", returning.map((one) => h("p", null, link(one)))),
+      returning.length > 0 && fact("Then current again", returning.map((one) => h("p", null, link({ ...one, owner })))),
     ];
   }
 

@@ -4,9 +4,12 @@
 
 import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { hasOwnVectors, loadSettings } from "./collections.js";
-import { headline, isFact, loadFacts, loadFormerVersions } from "./facts.js";
+import { headline, isFact, loadFacts, recall } from "./facts.js";
 
 /** @typedef {import("./api.js").Document} Document */
+
+/** How many of the versions that a deletion erases are named, and how many of those that it brings back. */
+const mostNamed = 5;
 
 /**
  * The effects of saving a snippet's text.
@@ -44,19 +47,8 @@ async function onVector(collection, doc, index) {
  */
 export async function onFact(collection, doc) {
   const fact = (await loadFacts(collection, [doc])).get(documentKey(doc));
-  const effects = [];
-  if (fact?.replaced_by) {
-    effects.push("This former version becomes current at once, beside the fact that has replaced it.");
-    if (fact.expires_at) effects.push("If it expires with that fact, it gets its own lifetime back.");
-  }
-  if (fact?.verbatim) {
-    effects.push(
-      "An agent has remembered this fact. With a changed text, it counts as your own document: " +
-        "if a newer fact replaces it and is then forgotten or expires, this text is current again.",
-    );
-    if (fact.snippet_count > 1) effects.push("While it has several snippets, no fact can replace it.");
-  }
-  return effects;
+  if (!fact?.replaced_by) return [];
+  return ["This former version becomes current at once, beside the fact that has replaced it."];
 }
 
 /**
@@ -65,11 +57,29 @@ export async function onFact(collection, doc) {
  */
 export async function ofDeleting(collection, doc) {
   if (!isFact(doc)) return [];
-  const own = (await loadFacts(collection, [doc])).get(documentKey(doc));
-  if (own?.replaced_by && !own.waits) return ["Only this former version is deleted. The other versions stay."];
-  return (await loadFormerVersions(collection, doc)).map((fact) =>
-    fact.waits || !fact.verbatim
-      ? `“${headline(fact.text)}” becomes current at once.`
-      : `Its former version “${headline(fact.text)}” is deleted too, with all older ones.`,
-  );
+  const { id, owner } = doc;
+  /** @type {{ former_versions?: number, former_version_ids?: string[], kept?: string[] }} */
+  let preview;
+  try {
+    preview = await ask(at(collection, "forget"), { method: "POST", json: { ids: [id], owner, dry_run: true } });
+  } catch (error) {
+    // During an upgrade, the request may reach a node that knows no dry run.
+    if (!(error instanceof Failure) || error.field !== "dry_run") throw error;
+    return ["Its former versions may be deleted too, or become current."];
+  }
+  const { former_versions: deleted = 0, former_version_ids: deletedIDs = [], kept = [] } = preview;
+  const [keptIDs, erasedIDs] = [kept.slice(0, mostNamed), deletedIDs.slice(0, mostNamed)];
+  const ids = [...keptIDs, ...erasedIDs];
+  if (ids.length === 0) return ["No other version is deleted, and none becomes current."];
+  const facts = await recall(collection, { ids, owner, history: true });
+  const named = (/** @type {string} */ one) => {
+    const fact = facts.find((other) => documentKey(other) === documentKey({ id: one, owner }));
+    return `“${headline(fact?.text ?? "") || one}”`;
+  };
+  return [
+    ...keptIDs.map((one) => `${named(one)} becomes current at once.`),
+    ...(kept.length > mostNamed ? [`In all, ${kept.length} versions become current.`] : []),
+    ...erasedIDs.map((one) => `Its former version ${named(one)} is deleted too.`),
+    ...(deleted > mostNamed ? [`In all, ${deleted} former versions are deleted.`] : []),
+  ];
 }

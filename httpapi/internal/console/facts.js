@@ -1,8 +1,8 @@
 // Helpers for showing the facts that an agent has remembered. They load the text of untitled documents, and group the
-// versions of replaced facts. The console asks the node which documents are former versions, and never decides that
-// itself.
+// versions of replaced facts. The console asks the node which documents are former versions, what will return and what
+// a deletion would erase, and never decides that itself.
 
-import { at, documentKey, Failure, ownedBy, query } from "./api.js";
+import { at, documentKey, Failure } from "./api.js";
 import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Document} Document */
@@ -11,10 +11,9 @@ import { read } from "./reads.js";
  * @typedef {{
  *   id: string, owner?: import("./api.js").Owner, title?: string, text: string, snippet_count: number,
  *   metadata: Record<string, unknown>, created_at: string, updated_at: string, replaced_by?: string,
- *   current_id?: string, expires_at?: string, verbatim?: boolean, waits?: boolean, returns_at?: string,
+ *   current_id?: string, expires_at?: string, verbatim?: boolean, returns_at?: string, matched_id?: string,
+ *   will_return?: { id: string, text: string }[],
  * }} Fact
- * The console adds the last two fields to a former version. `waits` means that it is current again once its successor
- * is gone, and `returns_at` is when the successor expires.
  */
 /** @typedef {Map<string, Fact>} Facts by documentKey */
 
@@ -24,20 +23,13 @@ const textBytes = 1000;
 const headlineCharacters = 160;
 
 /** Internal metadata fields, which identify a fact's text and link its versions. They mean nothing to a user. */
-export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_replaced_text"];
+export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_replaced_text", "_snipdb_successor"];
 
-/** Whether a document is a version of a fact. @param {Document} one */
+/** Whether a document is a version of a fact. @param {Document | Hit} one */
 export const isFact = ({ metadata }) => reservedFields.some((name) => metadata?.[name]);
 
 /** @param {Document | Hit} one */
 export const hasLink = ({ metadata }) => Boolean(metadata?._snipdb_replaced_by);
-
-/** Whether a former version is current again once its successor is gone. @param {Document | Hit} one */
-function waits({ metadata }) {
-  const mark = /** @type {Record<string, unknown> | undefined} */ (metadata._snipdb_replaced_text);
-  const link = metadata._snipdb_replaced_by;
-  return mark?.by === link && (mark?.suspended_by === link || mark?.needs_successor === true);
-}
 
 /** Whether an id is a UUID or the number of a point, which tell a reader nothing. @param {string} id */
 export const isGenerated = (id) => /^([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}|#\d{20})$/i.test(id);
@@ -56,6 +48,12 @@ export function headline(text) {
 /** @param {Document | Hit} one @returns {string[]} */
 export const tagsOf = ({ metadata }) => [metadata?.tags].flat().filter((tag) => typeof tag === "string");
 
+/** @param {string} collection @param {object} json @param {AbortSignal} [signal] @returns {Promise<Fact[]>} */
+export async function recall(collection, json, signal) {
+  const options = { method: "POST", json: { ...json, max_text_bytes: textBytes }, signal };
+  return (await read(at(collection, "recall"), options)).facts;
+}
+
 /**
  * Loads the given documents as facts. For each one that has been replaced, it also loads the current version, provided
  * that the current version matches `filter`.
@@ -65,69 +63,34 @@ export const tagsOf = ({ metadata }) => [metadata?.tags].flat().filter((tag) => 
 export async function loadFacts(collection, documents, filter, signal) {
   /** @type {Facts} */
   const known = new Map();
-  /** @param {object} json */
-  async function recall(json) {
-    /** @type {{ facts: Fact[] }} */
-    const { facts } = await read(at(collection, "recall"), {
-      method: "POST",
-      json: { ...json, max_text_bytes: textBytes },
-      signal,
-    });
-    return facts;
-  }
   const ownerKey = (/** @type {Document | Hit} */ { owner }) => JSON.stringify(owner);
   const reads = [...new Set(documents.map(ownerKey))].map(async (key) => {
     const own = documents.filter((one) => ownerKey(one) === key);
     const owner = own[0]?.owner;
-    const facts = await recall({ owner, ids: own.map(({ id }) => id), history: true });
+    const facts = await recall(collection, { owner, ids: own.map(({ id }) => id), history: true }, signal);
     const ids = facts.flatMap((fact) => fact.current_id ?? []);
-    const current = ids.length > 0 ? await recall({ owner, ids, filter }) : [];
+    const current = ids.length > 0 ? await recall(collection, { owner, ids, filter }, signal) : [];
     for (const fact of [...facts, ...current]) known.set(documentKey(fact), fact);
-
-    const waiting = facts.filter((fact) => fact.replaced_by && own.some((one) => one.id === fact.id && waits(one)));
-    if (waiting.length === 0) return;
-    // The successor may be a former version itself, or may not match the filter.
-    const successors = await recall({ owner, ids: waiting.map((fact) => fact.replaced_by), history: true });
-    for (const fact of waiting) {
-      const end = successors.find((one) => documentKey(one) === documentKey({ id: fact.replaced_by ?? "", owner }));
-      fact.waits = true;
-      if (outlives(fact, end)) fact.returns_at = end?.expires_at;
-    }
   });
-  try {
-    await Promise.all(reads);
-  } catch (error) {
-    // Behind a load balancer, the request may reach a node that isn't upgraded yet. The page then shows ids.
-    if (!(error instanceof Failure) || error.code !== "route_not_found") throw error;
-  }
+  await Promise.all(reads);
   return known;
 }
 
-/** @param {Fact} fact @param {Fact | undefined} other */
-function outlives(fact, other) {
-  const end = (/** @type {Fact | undefined} */ one) => (one?.expires_at ? Date.parse(one.expires_at) : Infinity);
-  return end(fact) > end(other);
-}
-
 /**
- * Loads the former versions that a document has replaced directly.
- * @param {string} collection @param {Document} doc @returns {Promise<Fact[]>}
+ * Loads the current facts that a text search has missed, because only their former versions match.
+ * @param {string} collection @param {import("./api.js").SearchRequest} search @param {Hit[]} hits
+ * @param {AbortSignal} signal @returns {Promise<Fact[]>}
  */
-export async function loadFormerVersions(collection, doc) {
-  if (!isFact(doc)) return [];
-  const filter = JSON.stringify({ _snipdb_replaced_by: doc.id });
-  /** @type {Fact[]} */
-  const former = [];
-  /** @type {string | undefined} */
-  let cursor;
-  do {
-    /** @type {import("./api.js").Page<Document>} */
-    const page = await read(at(collection, "docs") + query({ ...ownedBy(doc.owner), filter, cursor }));
-    const facts = await loadFacts(collection, page.items);
-    former.push(...page.items.flatMap((one) => facts.get(documentKey(one)) ?? []));
-    cursor = page.next_cursor;
-  } while (cursor);
-  return former.filter((fact) => documentKey({ id: fact.replaced_by ?? "", owner: fact.owner }) === documentKey(doc));
+export async function loadSuccessors(collection, { text, filter, owners, min_relevance, now }, hits, signal) {
+  // A second search would double the cost for the many collections that have no facts.
+  if (hits.length > 0 && !hits.some(isFact)) return [];
+  try {
+    const facts = await recall(collection, { text, filter, owners, min_relevance, now }, signal);
+    return facts.filter((fact) => fact.matched_id && !hits.some((hit) => documentKey(hit) === documentKey(fact)));
+  } catch (error) {
+    if (signal.aborted || !(error instanceof Failure)) throw error;
+    return []; // the hits are worth showing all the same
+  }
 }
 
 /**

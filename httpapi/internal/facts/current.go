@@ -4,110 +4,114 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"iter"
+	"slices"
+	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // A fact that is replaced every hour soon has more former versions than a read can afford to look at. So a read that
-// meets many of them adds a filter, which leaves out the versions that were replaced for good. Only these pile up.
-// Suspended facts and replaced notes pass the filter, because they become current without a write.
-//
-// A former version is also current once its text has been edited, which its metadata doesn't show (see former.go). The
-// filter therefore names the edited versions, which Store.Edited keeps track of.
+// meets many of them adds a filter, which leaves them out.
 
-// MayBeCurrent returns a filter that every current document passes. edited is the result of Store.Edited.
-func MayBeCurrent(edited []string) json.RawMessage {
+// mayBeCurrent returns a filter that every current document passes. Of the former versions, only those with an undated
+// link do.
+func mayBeCurrent(now time.Time) json.RawMessage {
 	return encode(fields{"$or": []any{
-		withoutLink,
-		fields{replacedByField: ""},
-		waitsForSuccessor,
-		fields{hashField: fields{"$exists": false}, replacedTextField: fields{"$exists": true}},
-		fields{hashField: fields{"$in": append([]string{}, edited...)}},
+		fields{returnsPath: fields{"$exists": false}},
+		fields{returnsPath: fields{"$gt": 0, "$lte": now.UnixMilli()}},
 	}})
 }
 
-// unlessEdited is MayBeCurrent without any edited versions. It is a valid filter, so there is no error.
-var unlessEdited, _ = snippet.ParseFilter("filter", MayBeCurrent(nil))
+// CurrentFilters returns the filters that keep former versions from crowding a search. The first leaves out no current
+// document, and the second is the last resort.
+func CurrentFilters(now time.Time) []json.RawMessage {
+	return []json.RawMessage{mayBeCurrent(now), likelyCurrent(now)}
+}
 
 // HasLink reports whether a document with this metadata may be a former version. It doesn't decode the metadata.
 func HasLink(metadata []byte) bool { return bytes.Contains(metadata, []byte(replacedByField)) }
 
-// Former reports for each hit whether its document is a former version. Most facts have one snippet, so that the hit
-// itself tells. If the search has left out a shard, a read might need that shard. So a hit that can't tell then counts
-// as a former version.
+// WithLink selects the documents that may be former versions. It is a valid filter, so there is no error.
+var WithLink, _ = snippet.ParseFilter("filter", withLink)
+
+// WithoutEndedLink returns stored metadata without a link that has run out. The shard's leader removes such a link only
+// after its successor has been deleted, and a list must not mark a current document until then.
+func WithoutEndedLink(metadata []byte, now func() int64) []byte {
+	link, _ := snippet.LinkOf(metadata)
+	if link.ReturnsMs == 0 || link.ReturnsMs > now() {
+		return metadata
+	}
+	shown, _ := snippet.MergeMetadata(metadata, []byte(snippet.UnlinkPatch)) // both are valid
+	return shown
+}
+
+// Former reports for each hit whether its document is a former version.
 func Former(ctx context.Context, s Store, found *snippet.SearchResult) ([]bool, error) {
-	hits := found.Hits
-	docs := make([]document, len(hits))
-	var long []snippet.Key
-	for i, hit := range hits {
-		if !HasLink(hit.Document.Metadata) {
-			continue
+	former := make([]bool, len(found.Hits))
+	nowMs := s.Now().UnixMilli()
+	var undated []int
+	for i, hit := range found.Hits {
+		link, isDated := snippet.LinkOf(hit.Document.Metadata)
+		former[i] = link.At(nowMs).To != ""
+		if former[i] && !isDated {
+			undated = append(undated, i)
 		}
-		doc := &docs[i]
-		doc.ID = hit.Document.Key().ID()
-		if owner := hit.Document.Owner; !owner.IsZero() {
-			doc.Owner = &wire.Owner{Type: owner.Type, ID: owner.ID}
-		}
-		doc.Metadata = hit.Document.Metadata
-		doc.link = linkIn(doc.Metadata)
-		switch {
-		case doc.link == "":
-		case hit.Document.SnippetCount == 1:
-			doc.inspectHashes(hashesOf(hit.Content))
-		default:
-			doc.former = true // until it has been read
-			long = append(long, doc.key())
-		}
+	}
+	// If the search has left out a shard, a read might need that shard. An undated link then counts as it is written.
+	if len(undated) == 0 || len(found.MissingShards) > 0 {
+		return former, nil
+	}
+	keys := make([]snippet.Key, len(undated))
+	for n, i := range undated {
+		keys[n] = snippet.KeyOf(found.Hits[i].Document.Key().ID(), found.Hits[i].Document.Owner)
 	}
 	m := newMemory(s)
-	if len(found.MissingShards) == 0 {
-		if err := m.releaseNotes(ctx, docs); err != nil {
-			return nil, err
-		}
-		if err := m.load(ctx, long...); err != nil {
-			return nil, err
-		}
+	err := m.load(ctx, keys...)
+	for n, i := range undated {
+		former[i] = m.loaded[keys[n]] == nil || m.loaded[keys[n]].former
 	}
-	former := make([]bool, len(hits))
-	for i, doc := range docs {
-		former[i] = doc.former
-		if stored := m.loaded[doc.key()]; stored != nil {
-			former[i] = stored.former
-		}
-	}
-	return former, nil
+	return former, err
 }
 
-// EditedHash reports whether a document is an edited version, and returns the hash by which MayBeCurrent names it. It
-// reads the document's texts only if it must.
-func EditedHash(metadata []byte, texts iter.Seq2[string, error]) (hash string, isEdited bool, _ error) {
-	if !HasLink(metadata) || unlessEdited.Matches(metadata) {
-		return "", false, nil
-	}
-	doc := document{Document: wire.Document{Metadata: metadata}, link: linkIn(metadata)}
-	if err := doc.inspectTexts(texts); err != nil || doc.former {
-		return "", false, err
-	}
-	hash, isEdited = decodeFields(metadata)[hashField].(string)
-	return hash, isEdited, nil
+// mayWait selects the former versions that outlive their successors, and the replaced notes.
+var mayWait = encode(fields{"$or": []any{
+	fields{markField + "." + suspendedByMember: fields{"$exists": true}},
+	fields{markField + "." + needsSuccessorMember: true},
+}})
+
+// waitingFor returns the documents that are current again when one of an owner's facts expires.
+func (m *memory) waitingFor(ctx context.Context, owner *wire.Owner, ids ...string) ([]document, error) {
+	found, err := m.predecessors(ctx, owner, ids, mayWait)
+	return slices.DeleteFunc(found, func(d document) bool { return !d.waits() }), err
 }
 
-// currentFilter returns MayBeCurrent for the owners of a recall. It returns nil if the recall needs the former
-// versions, or if not all edited versions are known.
-func (r *recallCall) currentFilter(ctx context.Context) (json.RawMessage, error) {
-	if r.in.History || r.hasAskedForFilter {
-		return r.filter, nil
+// addReturning sets WillReturn in the temporary facts. shorten is applied to each text.
+func (m *memory) addReturning(ctx context.Context, facts []wire.Fact, shorten func(string) string) error {
+	temporary := map[snippet.Key]*wire.Fact{}
+	var keys []snippet.Key
+	for i, f := range facts {
+		key := keyOf(f.ID, f.Owner)
+		if f.ExpiresAt != nil && f.ReplacedBy == "" && temporary[key] == nil {
+			temporary[key] = &facts[i]
+			keys = append(keys, key)
+		}
 	}
-	r.hasAskedForFilter = true
-	owners := r.owners
-	if r.owner != nil {
-		owners = []snippet.Owner{snippet.Owner(*r.owner)}
+	for _, group := range byOwner(keys) {
+		waiting, err := m.waitingFor(ctx, group.Owner, group.IDs...)
+		if err != nil {
+			return err
+		}
+		for _, doc := range waiting {
+			first, err := m.beginning(ctx, &doc, 0)
+			if err != nil {
+				return err
+			}
+			fact := temporary[keyOf(doc.link.To, doc.Owner)]
+			fact.WillReturn = append(fact.WillReturn, wire.Returning{
+				ID: doc.ID, Text: shorten(first.Text), Partial: hasPassages(&doc), Ordinary: !doc.remembered,
+			})
+		}
 	}
-	edited, complete, err := r.m.store.Edited(ctx, owners)
-	if complete {
-		r.filter = MayBeCurrent(edited)
-	}
-	return r.filter, err
+	return nil
 }

@@ -3,23 +3,28 @@ package facts
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The store is nil, because the successor of the suspended fact may be in the shard that is unavailable.
+// clockOnly is a store that can't read.
+type clockOnly struct{ Store }
+
+func (clockOnly) Now() time.Time { return time.UnixMilli(1000) }
+
+// The successor may be in the shard that is unavailable.
 func TestAPartialSearchIsJudgedWithoutReads(t *testing.T) {
-	home := &document{hash: hashesOf("Lyon").composed}
-	metadata := encode(fields{
-		hashField: home.hash, replacedByField: "trip", replacedTextField: suspendedText("trip", home),
-	})
+	hit := func(mark fields) snippet.Hit {
+		return snippet.Hit{Document: snippet.Document{Metadata: encode(fields{replacedByField: "trip", markField: mark})}}
+	}
 	found := &snippet.SearchResult{MissingShards: []string{"b"}, Hits: []snippet.Hit{
-		{Content: "Lyon", Document: snippet.Document{ID: "suspended", SnippetCount: 1, Metadata: metadata}},
-		{Content: "Graz", Document: snippet.Document{ID: "edited", SnippetCount: 1, Metadata: metadata}},
-		{Content: "Lyon", Document: snippet.Document{ID: "long", SnippetCount: 2, Metadata: metadata}},
-		{Content: "Rome", Document: snippet.Document{ID: "unlinked", SnippetCount: 2}},
+		hit(fields{"by": "trip", snippet.ReturnsMember: 2000}),
+		hit(fields{"by": "trip", snippet.ReturnsMember: 1000}),
+		hit(fields{"by": "trip"}),
+		{},
 	}}
-	former, err := Former(t.Context(), nil, found)
+	former, err := Former(t.Context(), clockOnly{}, found)
 	if want := []bool{true, false, true, false}; err != nil || !slices.Equal(former, want) {
 		t.Errorf("got %v and %v, want %v", former, err, want)
 	}

@@ -96,3 +96,27 @@ func Metadata(canonical []byte) json.RawMessage {
 	}
 	return canonical
 }
+
+// OptionalTime converts a stored time in Unix milliseconds. It returns nil for 0, which means never.
+func OptionalTime(ms int64) *wire.Time {
+	if ms == 0 {
+		return nil
+	}
+	return new(Time(ms))
+}
+
+// Document converts a stored document without its snippets.
+func Document(collection string, d *snippet.Document) wire.Document {
+	return wire.Document{
+		Collection:   collection,
+		ID:           d.Key().ID(),
+		Owner:        Owner(d.Owner),
+		Title:        d.Title,
+		Metadata:     Metadata(d.Metadata),
+		CreatedAt:    Time(d.CreatedMs),
+		UpdatedAt:    Time(d.UpdatedMs),
+		Revision:     d.Revision,
+		SnippetCount: d.SnippetCount,
+		ExpiresAt:    OptionalTime(d.ExpiresMs),
+	}
+}

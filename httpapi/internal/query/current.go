@@ -2,6 +2,7 @@ package query
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 
@@ -10,10 +11,12 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A search doesn't return the former versions of facts. Storage can't tell which those are, so they are dropped here,
-// and the page is filled with later hits. If former versions crowd the ranking, the rest of it comes from a second
-// search, whose filter leaves most of them out. That filter changes hybrid scores a little. So the second search takes
-// over at the same place for every page, or pages would repeat or skip hits.
+// A search doesn't return the former versions of facts. Most collections have none, and mustn't pay for a filter. So
+// they are dropped here, and the page is filled with later hits.
+//
+// If former versions crowd the ranking, the rest of it comes from a second search, whose filter leaves them out. That
+// filter changes hybrid scores a little. So the second search takes over at the same place for every page, or pages
+// would repeat or skip hits.
 
 // maxFormerHits is the number of former versions after which the search with the filter takes over.
 const maxFormerHits = 32
@@ -22,9 +25,8 @@ const maxFormerHits = 32
 type Versions interface {
 	// Former reports for each hit whether it is a former version. It returns nil, without a read, if none has a link.
 	Former(ctx context.Context, c contract.Consistency, found *snippet.SearchResult) ([]bool, error)
-	// MayBeCurrent returns a filter that leaves out most former versions among the documents that q searches. Unless
-	// it is exact, it also leaves out the versions that are current because their text was edited.
-	MayBeCurrent(ctx context.Context, c contract.Consistency, q *snippet.Search) (_ *snippet.Filter, exact bool, _ error)
+	// CurrentFilters returns filters that leave out former versions. Each is for when the one before leaves too many.
+	CurrentFilters() []json.RawMessage
 }
 
 // findCurrent returns the page that q asks for, of a ranking without former versions. It reads that ranking from the
@@ -98,20 +100,9 @@ func dropFormer(ctx context.Context, p prepared, found *snippet.SearchResult, mo
 // findPastFormer continues a crowded result of readCurrent, up to the end of q's page.
 func (s *Searcher) findPastFormer(ctx context.Context, p prepared, q snippet.Search, result Result) (Result, error) {
 	end := q.Offset + q.Limit
-	filter, exact, err := p.Versions.MayBeCurrent(ctx, p.Consistency, &q)
-	if err != nil {
-		return Result{}, err
-	}
-	if !exact { // the filter is then only for what lies beyond the reach of any search without it
-		var crowded bool
-		if result, crowded, err = s.readCurrent(ctx, p, q, end, snippet.MaxHits); !crowded {
-			return result, err
-		}
-	}
 	found := result.Found
-	q.Filter = q.Filter.And(filter)
 	q.Typos = len(found.Corrections) > 0 // a word that only former versions have is no typo
-	rest, _, err := s.readCurrent(ctx, p, q, end, snippet.MaxHits)
+	rest, err := s.readFiltered(ctx, p, q, end)
 	if err != nil || rest.Found == nil {
 		return rest, err
 	}
@@ -131,5 +122,22 @@ func (s *Searcher) findPastFormer(ctx context.Context, p prepared, q snippet.Sea
 		found.Hits = append(found.Hits, hit)
 	}
 	found.Exact = found.Exact && rest.Found.Exact
+	return result, nil
+}
+
+// readFiltered is readCurrent with the first filter that leaves few enough former versions.
+func (s *Searcher) readFiltered(ctx context.Context, p prepared, q snippet.Search, n int) (result Result, _ error) {
+	asked := q.Filter
+	for _, source := range p.Versions.CurrentFilters() {
+		filter, err := snippet.ParseFilter("filter", source)
+		if err != nil {
+			return Result{}, err
+		}
+		q.Filter = asked.And(filter)
+		var crowded bool
+		if result, crowded, err = s.readCurrent(ctx, p, q, n, snippet.MaxHits); !crowded {
+			return result, err
+		}
+	}
 	return result, nil
 }

@@ -71,6 +71,9 @@ func (o *Operation) proposeInSteps(ctx context.Context, w contract.Write, p *Pro
 	}
 	p.divided = true
 	result, err = s.run(ctx)
+	if result != nil {
+		result.Versions = s.versions
+	}
 	if s.changed == 0 {
 		return result, err
 	}
@@ -111,6 +114,8 @@ type steps struct {
 	// more is set if documents beyond left may need the change.
 	more    bool
 	changed uint32
+	// versions are the changed versions of facts in the results of the steps.
+	versions []*command.VersionChange
 }
 
 // run proposes steps until no document is left, a step is refused, or the request's deadline is near. It returns the
@@ -173,13 +178,14 @@ func (s *steps) propose(ctx context.Context, c *command.Command, divisible bool)
 	w.Divisible = divisible
 	result, err := s.o.proposeUntilCounted(ctx, w, c)
 	s.o.w.noteWritten(result.GetIndex())
+	s.versions = append(s.versions, takeVersions(result)...)
 	return result, err
 }
 
 // command returns the command that changes some of the documents.
 func (s *steps) command(documents []*command.FoundDocument, more bool) *command.Command {
 	whole := s.whole.GetMutation()
-	m := &command.Mutation{Collection: whole.GetCollection()}
+	m := &command.Mutation{Collection: whole.GetCollection(), Links: whole.GetLinks()}
 	if patch := whole.GetPatchDocuments(); patch != nil {
 		m.Op = &command.Mutation_PatchDocuments{PatchDocuments: &command.PatchDocuments{
 			Documents: documents, More: more, MetadataPatch: patch.GetMetadataPatch(),

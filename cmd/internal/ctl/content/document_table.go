@@ -27,7 +27,6 @@ const (
 // listedMetadata is what snipctl needs of the metadata of listed documents.
 type listedMetadata struct {
 	Tags any `json:"tags"`
-	Hash any `json:"text_sha256"`
 	Link any `json:"_snipdb_replaced_by"`
 }
 

@@ -36,7 +36,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 	replaced := m.readReplaced(ctx, c, request)
 	r, _, err := c.client.Forget(ctx, m.collection, request)
 	if err != nil {
-		return nil, m.withReplaced(explainWriteError(err), replaced)
+		return nil, withReplaced(explainWriteError(err), replaced)
 	}
 	out := &forgetOutput{Forgotten: r.Forgotten, FormerVersions: r.FormerVersions, NotFound: r.NotFound}
 	if len(m.readOwners) > 0 && len(r.NotFound) > 0 {
@@ -44,7 +44,7 @@ func (m *memories) forget(ctx context.Context, c caller, in forgetInput) (*forge
 		out.note("none of your own memories has the ids in not_found; " + readOnlyAdvice)
 	}
 	out.note(strings.Join(r.Notes, "; "))
-	m.showDeleted(ctx, c, replaced, r, out)
+	showDeleted(replaced, r, out)
 	return out, nil
 }
 

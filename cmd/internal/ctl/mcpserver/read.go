@@ -63,7 +63,8 @@ func (m *memories) read(ctx context.Context, c caller, in readInput) (*readOutpu
 	out := &readOutput{
 		Title: doc.Title, Text: text, Next: next, ReplacedBy: doc.ReplacedBy, Expires: shownExpiry(doc.ExpiresAt),
 	}
-	out.WillReturn = m.willReturn(ctx, c, []wire.Fact{*doc}, &out.notes)[0]
+	out.WillReturn = m.willReturn(doc)
+	m.adviseOnReturning([]wire.Fact{*doc}, &out.notes)
 	if out.ReplacedBy != "" {
 		out.note("this memory is outdated")
 	}

@@ -2,7 +2,6 @@ package mcpserver
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -17,47 +16,45 @@ import (
 // maxAlsoDeleted is how many replaced memories forget shows. The model pays for each with tokens.
 const maxAlsoDeleted = 10
 
-// replacedMemories are the direct former versions of the memories that a call is about to forget.
+// replacedMemories are the direct former versions that a call of forget is about to delete too.
 type replacedMemories struct {
-	owner wire.OwnerCondition
-	facts []wire.Fact
-	// shown has each of the facts as the model gets it.
-	shown map[documentKey]foundMemory
+	shown []foundMemory
 	// incomplete is set if there may be more.
 	incomplete bool
 }
 
-// readReplaced reads what the memories in a request have replaced. A failure must not prevent forgetting.
+// readReplaced asks the node what a request would delete. A failure must not prevent forgetting.
 func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInput) replacedMemories {
-	if len(in.IDs) == 0 {
-		return replacedMemories{}
+	in.DryRun = true
+	preview, _, err := c.client.Forget(ctx, m.collection, in)
+	if err != nil || len(preview.FormerVersionIDs) == 0 {
+		return replacedMemories{incomplete: err != nil}
 	}
-	ids, _ := json.Marshal(in.IDs) // can't fail for strings
-	request := wire.RecallInput{
-		Owner: in.Owner, Filter: fmt.Appendf(nil, `{"_snipdb_replaced_by":{"$in":%s}}`, ids), History: true,
-		Limit: new(maxAlsoDeleted),
-	}
+	request := wire.RecallInput{IDs: client.Only(preview.FormerVersionIDs), Owner: in.Owner, History: true}
 	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 	if err != nil {
 		return replacedMemories{incomplete: true}
 	}
-	isNamed := func(f wire.Fact) bool { return slices.Contains(in.IDs, f.ID) }
-	replaced := replacedMemories{
-		owner: in.Owner, facts: slices.DeleteFunc(found.Facts, isNamed), shown: map[documentKey]foundMemory{},
-		incomplete: found.More,
-	}
-	for _, f := range replaced.facts {
-		replaced.shown[keyOf(&f)] = m.shownWhole(ctx, c, &f)
+	// With ids per owner, a recall without an owner also finds the memories of all owners, which forget spares.
+	isOwnerless := func(f wire.Fact) bool { return f.Owner == nil }
+	onlyOwnerless := slices.ContainsFunc(found.Facts, isOwnerless) && len(found.Facts) > len(preview.FormerVersionIDs)
+	replaced := replacedMemories{incomplete: found.More}
+	for _, f := range found.Facts {
+		switch {
+		case !slices.Contains(in.IDs, f.ReplacedBy), onlyOwnerless && f.Owner != nil:
+		case len(replaced.shown) == maxAlsoDeleted:
+			replaced.incomplete = true
+		default:
+			replaced.shown = append(replaced.shown, m.shownWhole(ctx, c, &f))
+		}
 	}
 	return replaced
 }
 
-// showDeleted adds to out those of the replaced memories that forget has deleted.
-func (m *memories) showDeleted(
-	ctx context.Context, c caller, replaced replacedMemories, r *wire.ForgetResult, out *forgetOutput,
-) {
-	for _, f := range m.deletedAmong(ctx, c, replaced, r) {
-		out.AlsoDeleted = append(out.AlsoDeleted, replaced.shown[keyOf(&f)])
+// showDeleted adds to out the replaced memories that forget has deleted.
+func showDeleted(replaced replacedMemories, r *wire.ForgetResult, out *forgetOutput) {
+	if r.FormerVersions > 0 {
+		out.AlsoDeleted = replaced.shown
 	}
 	if len(out.AlsoDeleted) > 0 {
 		out.note("the memories in also_deleted had been replaced by the forgotten ones, and are gone too. " +
@@ -74,40 +71,13 @@ func (m *memories) showDeleted(
 	}
 }
 
-// deletedAmong returns the replaced memories that no longer exist. Others may be left: a user's note, the predecessor
-// of a forgotten former version, or the memory of another owner who uses the same ids.
-func (m *memories) deletedAmong(
-	ctx context.Context, c caller, replaced replacedMemories, r *wire.ForgetResult,
-) []wire.Fact {
-	if len(replaced.facts) == 0 {
-		return nil
-	}
-	var ids wire.Only[string]
-	for _, f := range replaced.facts {
-		ids = append(ids, f.ID)
-	}
-	request := wire.RecallInput{IDs: &ids, Owner: replaced.owner, History: true, MaxTextBytes: 1}
-	left, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
-	return slices.DeleteFunc(replaced.facts, func(f wire.Fact) bool {
-		if err != nil { // this is the last chance to show the text, so judge by the response
-			return !slices.Contains(r.Forgotten, f.CurrentID) || slices.Contains(r.Kept, f.ID)
-		}
-		isSame := func(other wire.Fact) bool { return other.ID == f.ID && remote.SameOwner(other.Owner, f.Owner) }
-		return slices.ContainsFunc(left.Facts, isSame)
-	})
-}
-
 // withReplaced adds the replaced memories to the error of a forget that may have deleted them. A repetition of the call
 // couldn't show them any more.
-func (m *memories) withReplaced(err error, replaced replacedMemories) error {
-	if !client.OutcomeUnknown(err) || len(replaced.facts) == 0 {
+func withReplaced(err error, replaced replacedMemories) error {
+	if !client.OutcomeUnknown(err) || len(replaced.shown) == 0 {
 		return err
 	}
-	var shown []foundMemory
-	for _, f := range replaced.facts {
-		shown = append(shown, replaced.shown[keyOf(&f)])
-	}
-	list, _ := fit(searchOutput{Memories: shown}, maxResultBytes*3/4) // the rest is for err
+	list, _ := fit(searchOutput{Memories: replaced.shown}, maxResultBytes*3/4) // the rest is for err
 	return fmt.Errorf("%w. It may also have deleted what these memories had replaced: %s", err, list)
 }
 

@@ -96,8 +96,8 @@ func notesWillReturn(m memoryTest) {
 	m.recallShowsReturning("Porto", "lasting")
 	a.must("search", toolInput{}, readAdvice)
 
-	// The note stays linked to Rome, which is now a former version.
-	naples := m.replaceFor(6, "Naples", rome).ID
+	// The note waits for a later successor too.
+	naples := m.replaceFor(8, "Naples", rome).ID
 	m.recallShowsReturning("Porto", "lasting")
 	a.seesReturning("read", toolInput{"id": naples}, "Porto", "lasting")
 	m.expire("brief", rome, naples)
@@ -178,13 +178,12 @@ func TestToolsSayIfReturningMemoriesCannotBeRead(t *testing.T) {
 	m.agent().goesToRome()
 	a := m.behind(func(w http.ResponseWriter, r *http.Request, node http.Handler) {
 		body, _ := io.ReadAll(r.Body)
-		if bytes.Contains(body, []byte("suspended_by")) {
+		if bytes.Contains(body, []byte(`"ids"`)) {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
 		r.Body = io.NopCloser(bytes.NewReader(body))
 		node.ServeHTTP(w, r)
 	})
-	a.must("search", toolInput{}, "Rome", "could be listed", "!will_return")
 	a.stores(toolInput{"text": "Rome", "days": 10}, "could be listed", `"returning"`)
 }

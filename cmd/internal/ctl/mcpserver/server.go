@@ -6,7 +6,6 @@
 //   - tools.go declares the tools, which are in search.go, read.go, remember.go and forget.go.
 //   - fit.go shortens a result that is too large for the model's host.
 //   - replaced.go lets forget show the memories that it deletes along with the named ones.
-//   - returning.go lets the tools show the memories that return when a temporary one expires.
 //   - arguments.go converts what a model sends to a tool's input.
 //   - restrictions.go says which unknown arguments a deletion or an overwrite must not ignore.
 //   - owners.go says whose memories a call may read or change.

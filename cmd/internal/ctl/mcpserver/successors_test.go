@@ -47,7 +47,8 @@ func factsSuccessors(m memoryTest) {
 	} {
 		m.putForeign(id, "A zebra.", toolInput{replacedBy: link})
 	}
-	a.finds(toolInput{"query": "zebra"})
+	// A link to a missing document holds, also across owners. What is no id is no link, and a cycle is cut.
+	a.finds(toolInput{"query": "zebra"}, slices.Repeat([]string{"A zebra."}, 5)...)
 }
 
 // Text that is written to a document after the document was replaced is never hidden, expired or deleted.
@@ -71,7 +72,7 @@ func factsLaterText(m memoryTest) {
 	}
 	a.finds(toolInput{"query": "turn"}, "turn")
 	a.must("read", toolInput{"id": "note"}, "!replaced_by")
-	correction = a.stores(toolInput{"text": "newer", "replaces": correction, "days": 0.5})
+	correction = a.stores(toolInput{"text": "newer", "replaces": correction, "days": 2})
 	for _, id := range []string{"chat", "note", "untouched", "unhashed", "hashed", "edited", own} {
 		if expiry := m.expiry(id); !expiry.IsZero() {
 			m.t.Errorf("%s expires at %v", id, expiry)
@@ -81,30 +82,13 @@ func factsLaterText(m memoryTest) {
 	a.has("chat", "edited", "hashed", "note 2", "own 2", "unhashed", "untouched")
 }
 
-// A former version that gets a new text also gets its original expiry back, however often replacements have shortened
-// its lifetime.
+// No replacement changes a lifetime, and neither does its undo.
 func factsOwnExpiry(m memoryTest) {
 	a := m.agent()
-	permanent := a.remember("A")
-	temporary := a.stores(toolInput{"text": "B", "days": 30})
-	want := map[string]time.Time{permanent: {}, temporary: m.expiry(temporary)}
-	week := m.replaceFor(7, "C", permanent, temporary).ID
-	day := a.stores(toolInput{"text": "D", "replaces": week, "days": 1})
-	for id, own := range want {
-		m.request(http.StatusOK, http.MethodPost, m.path("/docs/"+id+"/snippets"), toolInput{"content": "more"}, nil)
-		if got := m.expiry(id); !got.Equal(own) {
-			m.t.Errorf("appended text expires at %v, want %v", got, own)
-		}
-	}
-	a.must("forget", toolInput{"ids": day}, temporary+`\"] will still expire`)
-	a.has("A", "B")
-
-	// Undoing a replacement also restores the original expiry. But a former version still doesn't outlive its
-	// successor.
 	oldest := m.replaceFor(60, "E").ID
 	month := m.replaceFor(30, "F", oldest).ID
 	other := m.replaceFor(60, "G").ID
-	want = map[string]time.Time{oldest: m.expiry(month), month: m.expiry(month), other: m.expiry(other)}
+	want := map[string]time.Time{oldest: m.expiry(oldest), month: m.expiry(month), other: m.expiry(other)}
 	m.replaceFor(1, "wrong", m.replaceFor(90, "H", month, other).ID)
 	a.stores(toolInput{"text": "H", "days": 90}, `"restored"`, "!was to expire")
 	for id, own := range want {

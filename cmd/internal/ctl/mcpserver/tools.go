@@ -111,7 +111,7 @@ func (m *memories) server(o Options) *mcp.Server {
 			`If the text changes or corrects a memory, search for that memory and pass its id in replaces. ` +
 			`The response lists similar memories. Check them: if one is no longer true, ` +
 			`call again with the same arguments and its id in replaces. Never replace one that is still true. ` +
-			`Give days for something temporary: the permanent memories that it replaces come back when it expires, ` +
+			`Give days for something temporary: the lasting memories that it replaces come back when it expires, ` +
 			`and the response shows them in "will_return". ` +
 			`If it ends early, remember the earlier text again, with the temporary memory's id in replaces. ` +
 			`To undo a wrong replace, remember the replaced memory's exact text again, without replaces or id ` +

@@ -79,24 +79,25 @@ type server struct {
 	diskLowBytes    uint64                      // --disk-low-bytes, or its default for this disk
 	modelMemory     int64                       // the estimated bytes of the models that run in the process
 
-	certs      *certs.Files // nil: no TLS
-	dir        *datadir.Dir
-	listener   net.Listener
-	stopSpace  func()
-	stopUpkeep func()
-	shared     *storage.Shared
-	store      *storage.Store
-	governor   *memory.Governor
-	snapshots  *snapshot.Store
-	fsm        *fsm.FSM
-	host       *cluster.Host
-	shards     *shards.Shards
-	guard      *httpapi.Guard
-	group      *cluster.Group
-	embedders  *embedder.Embedders
-	backups    *backups.Runner
-	purge      *purge.Runner
-	api        *httpapi.Server
+	certs        *certs.Files // nil: no TLS
+	dir          *datadir.Dir
+	listener     net.Listener
+	stopSpace    func()
+	stopUpkeep   func()
+	shared       *storage.Shared
+	store        *storage.Store
+	governor     *memory.Governor
+	snapshots    *snapshot.Store
+	fsm          *fsm.FSM
+	host         *cluster.Host
+	shards       *shards.Shards
+	guard        *httpapi.Guard
+	group        *cluster.Group
+	embedders    *embedder.Embedders
+	backups      *backups.Runner
+	purge        *purge.Runner
+	api          *httpapi.Server
+	stopSettling func()
 	// openedGroup is group, for the goroutines that may run before it is set.
 	openedGroup atomic.Pointer[cluster.Group]
 	// ping connects to the Raft port of a node of any shard.
@@ -238,6 +239,9 @@ func (s *server) stop() error {
 	defer cancel()
 	defer s.exitIfOutOfSpace()()
 	var errs []error
+	if s.stopSettling != nil {
+		s.stopSettling()
+	}
 	// Accept no more requests, and finish those in progress while Raft still can.
 	if s.api != nil {
 		errs = append(errs, s.api.Shutdown(ctx))
@@ -444,6 +448,7 @@ func (s *server) serveAPI() error {
 	if err != nil {
 		return err
 	}
+	s.stopSettling = s.startSettling()
 	s.served = make(chan error, 1)
 	go func() { s.served <- s.api.Serve(s.listener) }() // ends with Shutdown
 	return nil

@@ -102,6 +102,11 @@ var matrix = []row{
 	{point: failpoint.TickBefore, within: 3, drive: leaderUnderLoad},
 	{point: failpoint.TickAfter, within: 3, drive: leaderUnderLoad},
 
+	// The deletion of a fact is followed by four batches for its former versions.
+	{point: failpoint.FactsSettle, within: 3, drive: leaderSettles},
+	{point: failpoint.FactsSettle, within: 3, drive: aloneSettles},
+	{point: failpoint.FactsSettled, drive: leaderSettles},
+
 	// A document that is larger than a log entry is staged, in six chunks or more.
 	{point: failpoint.ChunkStage, within: 6, drive: leaderStages},
 	{point: failpoint.ChunkStage, within: 6, drive: followerStages},

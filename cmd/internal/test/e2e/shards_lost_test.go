@@ -153,7 +153,7 @@ func TestOtherOwnersAreReadWhileAShardHasNoMajority(t *testing.T) {
 	for i := range owners {
 		healthy.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/d%d", docs, i), ownedBy(i, "word"), nil)
 	}
-	for i := range 40 { // so many former versions make a search look for edited ones
+	for i := range 40 { // so many former versions make a search add a filter
 		former := ownedBy(owners, "word word")
 		former["metadata"] = map[string]string{"_snipdb_replaced_by": "gone"}
 		healthy.Must(http.StatusCreated, http.MethodPut, fmt.Sprintf("%s/former%d", docs, i), former, nil)

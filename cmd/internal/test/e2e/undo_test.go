@@ -124,11 +124,10 @@ func TestADeletedCollectionComesBackWithTheNewModelOfItsEmbedder(t *testing.T) {
 }
 
 //test:shards
-func TestDeletingAFactSaysHowToDeleteItsFormerVersions(t *testing.T) {
+func TestDeletingAFactDeletesItsFormerVersions(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	s := shell{t: t, base: startBothShards(t)[0].URL}
-	term := newTerminal(t, []string{s.base})
 	url := s.base + "/v1/collections/facts"
 	remember := func(agent int) {
 		for _, fact := range []string{`"id":"old","text":"Porto"`, `"id":"new","text":"Lyon","replaces":["old"]`} {
@@ -138,17 +137,32 @@ func TestDeletingAFactSaysHowToDeleteItsFormerVersions(t *testing.T) {
 	}
 	for i, selection := range []string{"new", "new unknown", `--filter {"_snipdb_replaced_by":{"$exists":false}}`} {
 		remember(i)
-		term.followAdvice(s.run(0, "", "doc delete facts "+selection))
-		nodetest.Holds(t, url, "", "")
-
-		remember(i)
-		s.run(0, "", "doc delete facts new")
-		s.run(0, "", "doc forget facts new") // without the owner, which may be in either shard
+		s.run(0, "", "doc delete facts "+selection)
 		nodetest.Holds(t, url, "", "")
 	}
-	remember(0)
-	if out := s.run(0, "", "doc delete facts old new"); strings.Contains(out, "former") {
-		t.Errorf("no former version stays, but snipctl says:\n%s", out)
+}
+
+//test:shards
+func TestAnImportKeepsTheLinksOfFacts(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	n := startBothShards(t)[0]
+	s := shell{t: t, base: n.URL}
+	for _, fact := range []string{
+		`{"id":"faro","text":"Faro"}`, `{"id":"lyon","text":"Lyon","replaces":["faro"]}`,
+		`{"id":"rome","text":"Rome","days":7,"replaces":["lyon"]}`,
+	} {
+		nodetest.Request(t, "POST", s.base+oldFacts+"/remember", fact)
+	}
+	export := filepath.Join(t.TempDir(), "facts.jsonl")
+	s.run(0, "", "export facts "+export)
+	s.run(0, "", "import copy --prefix x- "+export)
+	s.run(0, "", "doc forget facts rome")
+	s.run(0, "", "import facts --only-missing "+export)
+	for _, collection := range []string{oldFacts, "/v1/collections/copy"} {
+		if got := currentFacts(n, collection); got != "Rome then Lyon" {
+			t.Errorf("%s has the facts %s", collection, got)
+		}
 	}
 }
 

@@ -1,15 +1,12 @@
 """An agent's memory, with real nodes."""
 
-import json
 import pickle
 from typing import Any
 from uuid import uuid4
 
-import httpx
 import pytest
 
 import snipdb
-from snipdb._http import Connections
 
 
 def test_a_fact_changes(db: Any) -> None:
@@ -51,20 +48,7 @@ def test_a_permanent_fact_returns(db: Any) -> None:
     assert [similar.will_return[0].id for similar in later.similar if similar.id == trip.id] == [home.id]
     with pytest.raises(snipdb.Error, match="days"):
         memory.remember("Ben is in Milan.", replaces=trip.id, keep_permanent=True)
+    assert memory.recall(ids=[home.id], history=True)[0].returns_at == trip.expires_at
+    assert memory.forget(trip.id, dry_run=True).kept == [home.id]
     assert memory.forget([trip.id, later.id]).kept == [home.id]
     assert [(fact.id, fact.will_return) for fact in memory.recall()] == [(home.id, [])]
-
-
-def test_keep_permanent_is_sent_with_every_replacement() -> None:
-    """The nodes of format level 12 need it."""
-    sent = []
-
-    def answer(request: httpx.Request) -> httpx.Response:
-        sent.append(json.loads(request.content).get("keep_permanent"))
-        return httpx.Response(200, json={"id": "new", "status": "created"})
-
-    db = snipdb.Client("http://n1:8001")
-    db._http = Connections(transport=httpx.MockTransport(answer), verify=False)
-    for replaces in (None, (), "old"):
-        db.collection("facts").remember("text", replaces=replaces)
-    assert sent == [None, None, True]

@@ -23,6 +23,8 @@ RENAMED = {
     "embeddings_base64": "vectors",
     "vector_base64": "vector",
     "vector": None,  # the client asks for base64
+    "partial": None,  # a ReturningFact is a pair, which programs unpack
+    "ordinary": None,
     "took_ms": None,
 }
 

@@ -375,9 +375,9 @@ class Collection {
         return facts;
     }
     async forget(ids, options) {
-        const { timeout, signal } = this.#accepted("forget", options);
+        const { dryRun, timeout, signal } = this.#accepted("forget", options);
         const nothing = { forgotten: [], formerVersions: 0, kept: [], notFound: [], notes: [] };
-        const body = { owner: this.#scope.owner, ids: (0, values_js_1.idsOf)(ids) };
+        const body = { owner: this.#scope.owner, ids: (0, values_js_1.idsOf)(ids), dry_run: dryRun || undefined };
         if (body.ids.length === 0)
             return nothing;
         const request = { path: "/forget", body, write: true, divisible: true, timeout, signal };

@@ -10,14 +10,13 @@ const values_js_1 = require("./values.js");
 const tagsOf = (tags) => (typeof tags === "string" ? [tags] : tags);
 const factOf = (json) => (0, documents_js_1.fromJSON)({ will_return: [], ...json });
 function rememberBody({ replaces, tags, id, new: absent, ...others }) {
-    const replaced = replaces === undefined ? undefined : (0, values_js_1.idsOf)(replaces);
     return {
-        replaces: replaced,
+        replaces: replaces === undefined ? undefined : (0, values_js_1.idsOf)(replaces),
         tags: tagsOf(tags),
         id: id === undefined ? undefined : (0, values_js_1.idOf)(id),
         if_absent: absent,
         ...(0, documents_js_1.toJSON)(others),
-        keep_permanent: replaced?.length ? true : undefined,
+        keep_permanent: undefined,
     };
 }
 function rememberedOf({ similar = [], lost, ...json }) {

@@ -212,10 +212,10 @@ export interface Collection<Meta extends object = Record<string, unknown>> {
   recall(text?: string, options?: RecallOptions<Meta>): Promise<Facts<Meta>>;
 
   /**
-   * Deletes up to 1,000 current facts together with their former versions. If an id names a former version, only that
-   * version is deleted.
+   * Deletes up to 1,000 facts together with the former versions that they have replaced for good. With `dryRun`,
+   * nothing is deleted, and the result says what would be.
    */
-  forget(ids: ID | Iterable<ID>, options?: CallOptions): Promise<Forgotten>;
+  forget(ids: ID | Iterable<ID>, options?: CallOptions & { dryRun?: boolean }): Promise<Forgotten>;
 
   /**
    * Changes parts of a document. A change without `content` is one request.
@@ -512,7 +512,7 @@ export interface RememberOptions<Meta extends object = Record<string, unknown>> 
   tags?: string | readonly string[];
   metadata?: Partial<Meta>;
   /**
-   * The fact expires after this many days, and the permanent facts that it replaces are then current again. It is
+   * The fact expires after this many days, and what it replaces is then current again, if that lasts longer. It is
    * required if all the replaced facts expire. 99999 stores the fact for good.
    */
   days?: number;
@@ -531,7 +531,7 @@ export interface Remembered<Meta extends object = Record<string, unknown>> {
   owner?: Owner;
   expiresAt?: Date;
   replaced: string[];
-  /** The ids of the permanent facts that will be current again when this one expires, if any. */
+  /** The ids of the replaced documents that will be current again when this one expires, if any. */
   returning?: string[];
   /** The metadata that the new fact has inherited from the replaced facts. */
   inherited: Partial<Meta>;
@@ -592,7 +592,9 @@ export interface Fact<Meta extends object = Record<string, unknown>> extends Pla
   /** If this is a former version, the id of the newest version. */
   currentId?: string;
   /** The facts that will be current again when this one expires. */
-  willReturn: { id: string; text: string }[];
+  willReturn: { id: string; text: string; partial?: boolean; ordinary?: boolean }[];
+  /** If this is a former version that outlives its successor, when it is current again. */
+  returnsAt?: Date;
   /** With the option `neighbors`: the texts before this one and after it, in the document's order. */
   before?: Neighbor[];
   after?: Neighbor[];
@@ -610,6 +612,8 @@ export interface Forgotten {
   forgotten: string[];
   /** How many former versions of the forgotten facts were deleted with them. */
   formerVersions: number;
+  /** With `dryRun`: the ids of the newest 100 of them. */
+  formerVersionIds?: string[];
   /**
    * The ids of former versions that are current again: they were waiting for a temporary fact to end, or `remember`
    * didn't write their text.

@@ -25,7 +25,7 @@ const changes = {
   update: [...write, "revision", "vectors"],
   updateMany: [...common, ...conditionNames, "metadata"],
   delete: [...common, ...conditionNames, "ids"],
-  forget: common,
+  forget: [...common, "dryRun"],
   "append in a batch": [...operation, ...texts, "content"],
   "update in a batch": [...operation, "metadata", "title", "expiresAt"],
   "delete in a batch": operation,

@@ -196,8 +196,8 @@ const make = {
   put_many: (notes, { count, bytes }) =>
     notes.putMany(idsOf(count).map((id) => ({ id, content: "x".repeat(bytes) }))),
   put_file: (notes, { name, content, ...options }) => notes.putFile(new File([content], name), options),
-  remember: (notes, { text, keep_permanent: keepPermanent, ...options }) =>
-    notes.remember(text, { keepPermanent, ...options }),
+  remember: (notes, { text }) => notes.remember(text),
+  forget: (notes, { ids, dry_run: dryRun }) => notes.forget(ids, { dryRun }),
   append: (notes, { id, content }) => notes.append(id, content),
   get: (notes, { id, ...options }) => notes.get(id, options),
   search: (notes, { text, vector, ...options }) => notes.search(text ?? vector, options),
@@ -207,7 +207,6 @@ const make = {
   changes: (notes, options) => collect(notes.changes(options)),
   update_many: (notes, options) => notes.updateMany(options),
   delete: (notes, { count, ...options }) => notes.delete(count ? { ids: idsOf(count) } : options),
-  forget: (notes, { ids }) => notes.forget(ids),
   count: (notes, options) => notes.count(options),
 };
 

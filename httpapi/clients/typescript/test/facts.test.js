@@ -45,20 +45,6 @@ test("a permanent fact returns", withNodes, async () => {
   assert.deepEqual((await memory.recall()).map((fact) => [fact.id, fact.willReturn]), [[home.id, []]]);
 });
 
-test("every replacement asks to keep permanent facts", async () => {
-  const sent = [];
-  const fetch = (_, { body }) => {
-    sent.push(JSON.parse(body).keep_permanent);
-    return Response.json({ id: "new", similar: [{ id: "other" }] });
-  };
-  const memory = new Snipdb({ endpoints: "n1", fetch }).collection("facts");
-  for (const keepPermanent of [undefined, true, false]) {
-    await memory.remember("text", { replaces: "old", keepPermanent });
-  }
-  const { similar } = await memory.remember("text", { keepPermanent: true });
-  assert.deepEqual([sent, similar[0].willReturn], [[true, true, true, undefined], []]);
-});
-
 test("hits and facts have their slide and their neighbours", withNodes, async () => {
   const decks = new Snipdb({ endpoints }).collection(`decks-${randomUUID()}`, { embedder: "" });
   const content = ["# Slide 1\n\nhook", "# Slide 3: Costs\n\ncrane"];

@@ -133,6 +133,8 @@ async function lifetimes(user) {
   await go(`${name}?q=Ana`, name);
   await page.locator(".hits").getByText("Rome").waitFor();
   assert.deepEqual(await page.locator(".hits .state").allInnerTexts(), states.Rome);
+  await go(`${name}?q=Porto`, name);
+  await page.locator(".successor").getByRole("link", { name: "Ana is in Rome." }).waitFor();
   await go(`${name}?where=${encodeURIComponent('[["tags","ne","trip"]]')}`, name);
   await see(page, "Porto");
   assert.deepEqual(await statesOf("Porto"), states.Porto, "the filter hides the trip");
@@ -159,7 +161,6 @@ async function lifetimes(user) {
   await button("Delete snippet 1").click();
   await answer("“Ana lives in Porto.” becomes current at once.", "Cancel");
   await save("Ana is in Roma.");
-  await answer("it counts as your own document", "Save anyway");
   await user.saved();
   const facts = (await recall()).map((fact) => [fact.text, fact.expires_at]);
   assert.deepEqual(facts, [["Ana is in Roma.", rome.expires_at]]);
@@ -308,14 +309,29 @@ async function forgetting({ page, api, go, button, answer, prefix }) {
   await answer("Its former version “Ana is a pilot.” is deleted too", "Forget");
   await see(page, "Somebody changed the document just now");
   await button("Forget").click();
-  await answer("Only this former version is deleted.", "Forget");
+  await answer("No other version is deleted", "Forget");
   await shown(page, name);
   assert.deepEqual(await stored(), [baker.id, pilot.id, teacher.id].sort());
   await go(`${name}/${teacher.id}`, "Ana is a teacher.");
   await button("Forget").click();
-  await answer("Its former version “Ana is a pilot.” is deleted too", "Forget");
+  await answer("Its former version “Ana is a baker.” is deleted too", "Forget");
   await shown(page, name);
   assert.deepEqual(await stored(), []);
+
+  // The note is two versions back, and the response to Forget is lost.
+  await api("PUT", `${path}/docs/note`, { content: "Ana is a student." });
+  const judge = await remember("Ana is a judge.", await remember("Ana is a clerk.", { id: "note" }));
+  await go(`${name}/${judge.id}`, "Ana is a judge.");
+  await page.route("**/forget", async (route) => {
+    if (route.request().postDataJSON().dry_run) return route.continue();
+    await route.fetch();
+    return route.abort();
+  });
+  await button("Forget").click();
+  await answer("“Ana is a student.” becomes current at once.", "Forget");
+  await see(page, "It may have been forgotten");
+  await page.unroute("**/forget");
+  assert.deepEqual(await stored(), ["note"]);
 }
 
 /** An owner's token gets the settings with a PUT, which must not create what the user only looks for. */

@@ -1,0 +1,221 @@
+// Package facttest checks the rule for the versions of facts on a running cluster. An Agent mixes remember and forget
+// with ordinary writes, chosen by a seed, and checks the invariants of invariants.go after each call. It repeats a call
+// until it is answered, so nodes may die, and slots may move.
+package facttest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/httpapi/wire"
+)
+
+// Agent works on one owner's memory, which nobody else may change.
+type Agent struct {
+	Client     *client.Client
+	Collection string
+	// Owner may be nil if the collection has no other documents.
+	Owner *wire.Owner
+	// OnlyAgentCalls leaves out what follows other rules on a node of format level 13: ordinary writes, and a temporary
+	// fact that outlives its successor.
+	OnlyAgentCalls bool
+	// Patience is how long a call is repeated, and how long the consequences of an interrupted call may take.
+	Patience time.Duration
+
+	random *rand.Rand
+	// facts has all versions by id, as they were after the last call.
+	facts memory
+	calls []string
+}
+
+// effect is what a call has asked for.
+type effect struct {
+	// deleted and current have the ids that must be gone, and current.
+	deleted, current []string
+	// replaced may become former versions.
+	replaced []string
+	// retimed gets another expiry, and is gone if that has passed.
+	retimed string
+}
+
+// Run makes random calls for as long as more returns true. It returns the first violation of an invariant.
+func (a *Agent) Run(ctx context.Context, seed uint64, more func(calls int) bool) error {
+	a.random = rand.New(rand.NewPCG(seed, 14))
+	for more(len(a.calls)) {
+		want, wasInterrupted, err := a.call(ctx)
+		if err == nil {
+			err = a.check(ctx, want, wasInterrupted)
+		}
+		if err != nil {
+			return fmt.Errorf("seed %d: %w\nbefore the last call: %v\nthe calls:\n%s",
+				seed, err, a.facts, strings.Join(a.calls, "\n"))
+		}
+	}
+	return nil
+}
+
+// check compares the memory with the one before a call. After an interruption, it waits for the shard's leader.
+func (a *Agent) check(ctx context.Context, want effect, wasInterrupted bool) error {
+	for deadline := time.Now().Add(a.Patience); ; time.Sleep(50 * time.Millisecond) {
+		var after memory
+		var violation error
+		if _, err := a.repeat(ctx, func() (err error) {
+			after, violation, err = a.observe(ctx)
+			return err
+		}); err != nil {
+			return err
+		}
+		if violation == nil {
+			violation = after.follows(a.facts, want)
+		}
+		if violation == nil {
+			a.facts = after
+			return nil
+		}
+		if !wasInterrupted || time.Now().After(deadline) {
+			return fmt.Errorf("%w\nafter the last call: %v", violation, after)
+		}
+	}
+}
+
+// repeat calls request until the cluster has answered it.
+func (a *Agent) repeat(ctx context.Context, request func() error) (wasRepeated bool, _ error) {
+	for deadline := time.Now().Add(a.Patience); ; wasRepeated = true {
+		err := request()
+		isRefusal := slices.Contains([]wire.Code{wire.CodeInvalidField, wire.CodeRevisionMismatch}, client.CodeOf(err))
+		if err == nil || isRefusal || ctx.Err() != nil || time.Now().After(deadline) {
+			return wasRepeated, err
+		}
+		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+// some returns up to n ids, of current facts or of any version.
+func (a *Agent) some(n int, onlyCurrent bool) []string {
+	ids := slices.SortedFunc(maps.Keys(a.facts), func(x, y string) int {
+		return strings.Compare(a.facts[x].Text, a.facts[y].Text) // generated ids differ between runs
+	})
+	ids = slices.DeleteFunc(ids, func(id string) bool { return onlyCurrent && a.facts[id].ReplacedBy != "" })
+	a.random.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	return ids[:min(n, len(ids))]
+}
+
+// call makes a random call. Each can be repeated without harm.
+func (a *Agent) call(ctx context.Context) (want effect, wasInterrupted bool, _ error) {
+	request, want := a.choose(ctx)
+	var meta client.Meta
+	wasRepeated, err := a.repeat(ctx, func() (err error) {
+		meta, err = request(&want)
+		return err
+	})
+	// After an interruption, the client's own retry may get a stored response, or find that its work is done.
+	return want, wasRepeated || meta.Replayed || meta.Attempts > 1, err
+}
+
+type request func(*effect) (client.Meta, error)
+
+func (a *Agent) choose(ctx context.Context) (request, effect) {
+	text := fmt.Sprintf("fact t%03d", len(a.calls))
+	kinds := 16
+	if a.OnlyAgentCalls {
+		kinds = 8
+	}
+	kind := a.random.IntN(kinds)
+	if kind < 6 || len(a.facts) < 2 {
+		in := wire.RememberInput{Text: text, Replaces: a.some([]int{0, 1, 1, 1, 1, 2}[a.random.IntN(6)], true)}
+		in.Days = []float64{2, 5, 9, forGood}[a.random.IntN(4)]
+		if a.OnlyAgentCalls && in.Days != forGood {
+			in.Days = float64(2 + len(a.calls))
+		}
+		return a.remember(ctx, in), effect{replaced: in.Replaces}
+	}
+	id := a.some(1, a.OnlyAgentCalls)[0]
+	old := a.facts[id]
+	op := wire.Operation{ID: id, Owner: a.Owner.OrAny()}
+	switch kind {
+	case 6, 7:
+		a.log("forget", old.Text)
+		return func(*effect) (client.Meta, error) {
+			in := wire.ForgetInput{IDs: []string{id}, Owner: a.Owner.OrAny()}
+			_, meta, err := a.Client.Forget(ctx, a.Collection, in)
+			return meta, err
+		}, effect{deleted: []string{id}}
+	case 8:
+		op.Op = wire.OpDeleteDoc
+		op.MissingOK = true
+		return a.batch(ctx, op), effect{deleted: []string{id}}
+	case 9:
+		ids := a.some(2, false)
+		a.log("delete by filter", ids)
+		return func(*effect) (client.Meta, error) {
+			filter := client.Filter{Owner: a.Owner.OrAny(), IDs: client.Only(ids)}
+			_, meta, err := a.Client.DeleteMatching(ctx, a.Collection, filter)
+			return meta, err
+		}, effect{deleted: ids}
+	case 10, 11:
+		op.Op = wire.OpPatchDoc
+		op.Patch = &wire.DocumentPatch{ExpiresAt: wire.ExpiresAt(time.Now().AddDate(0, 0, 1+3*a.random.IntN(4)))}
+		if a.random.IntN(4) == 0 {
+			op.Patch.ExpiresAt = wire.Expiry{Never: true}
+		}
+		return a.batch(ctx, op), effect{retimed: id}
+	case 12: // a program writes the same text again, with its own metadata
+		op.Op = wire.OpPutDoc
+		op.Doc = &wire.DocumentInput{Owner: a.Owner, Content: wire.Content{old.Text}, ExpiresAt: old.ExpiresAt}
+		return a.batch(ctx, op), effect{}
+	case 13:
+		op.Op = wire.OpPutSnippet
+		op.Index = new(0)
+		op.Snippet = &wire.SnippetInput{Content: text}
+		return a.batch(ctx, op), effect{current: []string{id}}
+	case 14:
+		op.Op = wire.OpPutDoc
+		op.ID = fmt.Sprint("note-", a.random.Uint64())
+		op.Doc = &wire.DocumentInput{Owner: a.Owner, Content: wire.Content{text}}
+		return a.batch(ctx, op), effect{current: []string{op.ID}}
+	}
+	// The trip is over, or the version's own time has come.
+	op.Op = wire.OpPatchDoc
+	op.Patch = &wire.DocumentPatch{ExpiresAt: wire.ExpiresAt(time.Now().Add(-time.Hour))}
+	return a.batch(ctx, op), effect{retimed: id}
+}
+
+// forGood is a number of days that makes a fact permanent.
+const forGood = 99_999
+
+func (a *Agent) log(kind string, arguments any) {
+	encoded, _ := json.Marshal(arguments) // requests can be encoded
+	a.calls = append(a.calls, kind+" "+string(encoded))
+}
+
+func (a *Agent) remember(ctx context.Context, in wire.RememberInput) request {
+	in.Owner = a.Owner.OrAny()
+	a.log("remember", in)
+	return func(want *effect) (client.Meta, error) {
+		out, meta, err := a.Client.Remember(ctx, a.Collection, in)
+		if err == nil {
+			want.current = []string{out.ID}
+		}
+		return meta, err
+	}
+}
+
+func (a *Agent) batch(ctx context.Context, op wire.Operation) request {
+	a.log("batch", op)
+	attempts := 0
+	return func(*effect) (client.Meta, error) {
+		_, meta, err := a.Client.Batch(ctx, a.Collection, []wire.Operation{op})
+		attempts++
+		if attempts > 1 && client.IsNotFound(err) { // the first attempt has let the document expire
+			return meta, nil
+		}
+		return meta, err
+	}
+}

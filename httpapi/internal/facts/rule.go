@@ -1,0 +1,266 @@
+package facts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// The rule: a replaced document is a former version for as long as its successor exists, and replacing changes no
+// lifetime.
+//
+// So that a reader needn't follow a link, each link says when it ends. A version that outlives its successor "waits",
+// and its link has the successor's expiry. Any other version is "replaced for good". A write can make the links to its
+// document untrue, and settle corrects them, one generation of predecessors after the other:
+//
+//  1. A version takes the expiry of its successor. A version that waits skips a successor whose own successor lives at
+//     least as long. So a home always links to the trip that decides its return.
+//  2. The predecessors of a deleted version pass to its successor, or lose their link. But a fact that would then no
+//     longer be replaced for good is deleted too, so that forgetting an address doesn't bring the previous one back. A
+//     note is never deleted.
+//  3. A former version that is restored with a shorter lifetime revives nothing. What it no longer hides for good stays
+//     with its former successor.
+//  4. A link to a document that is missing, but wasn't deleted, holds as it is written. That document may be the next
+//     line of an import, or on its way to another owner. A write that closes a cycle cuts the other link.
+//
+// The rule looks only at the documents as they are now, and takes from a change only what they no longer show. So
+// settling a change late, or twice, does no harm.
+
+// maxCycle is the length of the longest cycle that is cut. Readers cope with longer ones, and a bound keeps each line
+// of an import from reading the rest of its history.
+const maxCycle = 32
+
+// Change is a write that may have outdated links.
+type Change struct {
+	ID      string
+	Deleted bool
+	// Link and ExpiresMs are the document's after the write, or before its deletion.
+	Link      snippet.Link
+	ExpiresMs int64
+	// FormerSuccessor is set if the write has removed a link to that id.
+	FormerSuccessor string
+	// Ms is the time of the write.
+	Ms int64
+	// isPlanned is set for a deletion that is still to come.
+	isPlanned bool
+}
+
+// settlement is one run of the rule.
+type settlement struct {
+	*graph
+	// gone has the deletions of the documents that are missing, by id.
+	gone map[string]Change
+	// outdated has the ids whose predecessors must be settled next.
+	outdated []string
+}
+
+// settle applies the rule to the graph's changes.
+func (g *graph) settle(ctx context.Context) error {
+	s := &settlement{graph: g, gone: map[string]Change{}}
+	written, err := s.readChanges(ctx)
+	if err != nil {
+		return err
+	}
+	for _, c := range g.changes {
+		if err := s.keepHistoryApart(ctx, c); err != nil {
+			return err
+		}
+	}
+	for queue := written; len(queue) > 0 || len(s.outdated) > 0; {
+		for _, n := range queue {
+			if err := s.settleLink(ctx, n); err != nil {
+				return err
+			}
+		}
+		if err := g.loadPredecessors(ctx, s.outdated); err != nil {
+			return err
+		}
+		queue = nil
+		for _, id := range s.outdated {
+			queue = append(queue, g.linkedTo(id)...)
+		}
+		s.outdated = nil
+	}
+	return nil
+}
+
+// readChanges reads the changed documents with their neighbours, and returns those that exist. For a missing document,
+// its last change says why it is missing.
+func (s *settlement) readChanges(ctx context.Context) (written []*node, _ error) {
+	last := map[string]Change{}
+	var successors []string
+	for _, c := range s.changes {
+		if _, isListed := last[c.ID]; !isListed {
+			s.outdated = append(s.outdated, c.ID)
+			successors = append(successors, c.Link.To)
+		}
+		last[c.ID] = c
+	}
+	if err := s.load(ctx, slices.Concat(s.outdated, successors)...); err != nil {
+		return nil, err
+	}
+	for _, id := range s.outdated {
+		switch c := last[id]; {
+		case s.nodes[id] != nil:
+			written = append(written, s.nodes[id])
+			if err := s.checkText(ctx, s.nodes[id], c); err != nil {
+				return nil, err
+			}
+		case c.ExpiresMs != 0 && c.ExpiresMs <= max(s.nowMs, c.Ms):
+			s.nodes[id] = &node{doc: &document{}, link: c.Link, expiresMs: c.ExpiresMs, hasExpired: true}
+		case c.Deleted:
+			s.gone[id] = c
+		}
+	}
+	return written, s.loadPredecessors(ctx, s.outdated)
+}
+
+// checkText removes a link that a write has copied to another text than the one that was replaced. The state machine
+// notices only that a stored document's text changes.
+func (s *settlement) checkText(ctx context.Context, n *node, c Change) error {
+	replaced, isKnown := markOf(n.doc.Metadata)[textMember]
+	if !isKnown || c.Deleted || c.Link.To == "" || n.doc.isUndated {
+		return nil
+	}
+	err := s.m.inspect(ctx, n.doc)
+	if err == nil && replaced != n.doc.hash {
+		s.relink(n, snippet.Link{})
+	}
+	return err
+}
+
+// keepHistoryApart handles a written document that has predecessors. It keeps them from returning if the document has
+// left its own history, and cuts a cycle if the document has joined theirs.
+func (s *settlement) keepHistoryApart(ctx context.Context, c Change) error {
+	n := s.nodes[c.ID]
+	older := s.linkedTo(c.ID)
+	if n == nil || n.hasExpired || len(older) == 0 {
+		return nil
+	}
+	if n.link.To != "" {
+		return s.cutCycle(ctx, n)
+	}
+	successor, err := s.get(ctx, c.FormerSuccessor)
+	for _, p := range older {
+		wouldReturn := p.link.ForGood() && !p.isNamed && lastsLonger(p.expiresMs, n.expiresMs)
+		if wouldReturn && successor != nil && successor != p {
+			s.relink(p, snippet.Link{To: c.FormerSuccessor})
+			s.outdated = append(s.outdated, c.FormerSuccessor)
+		}
+	}
+	return err
+}
+
+// cutCycle removes the link by which a version's successors lead back to it.
+func (s *settlement) cutCycle(ctx context.Context, n *node) error {
+	at := n
+	for range maxCycle {
+		next, err := s.get(ctx, at.link.At(s.nowMs).To)
+		if next == nil || next.hasExpired || err != nil {
+			return err
+		}
+		if next == n {
+			s.relink(at, snippet.Link{})
+			return nil
+		}
+		at = next
+	}
+	return nil
+}
+
+// settleLink links a version to the successor that decides whether it returns, or deletes the version.
+func (s *settlement) settleLink(ctx context.Context, n *node) error {
+	if n.isDeleted {
+		return nil
+	}
+	link, err := s.linkNow(ctx, n)
+	if err != nil {
+		return err
+	}
+	deletion, hasLostSuccessor := s.gone[link.To]
+	if hasLostSuccessor {
+		if !deletion.isPlanned && n.doc.isPutAfter(deletion.Ms) { // an undo is under way, and the successor will follow
+			return nil
+		}
+		if link, err = s.pastDeleted(ctx, link); err != nil {
+			return err
+		}
+	}
+	if link, err = s.decisive(ctx, n, link); err != nil {
+		return err
+	}
+	switch {
+	case hasLostSuccessor && n.doc.remembered && n.link.ForGood() && !link.ForGood():
+		s.delete(n)
+		deletion.Link = link
+		s.gone[n.doc.ID] = deletion
+		s.outdated = append(s.outdated, n.doc.ID)
+	case link != n.link:
+		s.relink(n, link)
+		s.outdated = append(s.outdated, n.doc.ID)
+	case n.doc.isUndated && s.m.store.DatesLinks():
+		s.markChanged(n)
+	}
+	return nil
+}
+
+// isPutAfter reports whether a document has been created or imported after a time, and not merely edited.
+func (d *document) isPutAfter(ms int64) bool {
+	isCopy := d.saved.Before(d.UpdatedAt.Time)
+	return d.UpdatedAt.UnixMilli() > ms && (isCopy || d.CreatedAt.UnixMilli() > ms)
+}
+
+// pastDeleted follows a link through deleted versions to the first one that exists.
+func (s *settlement) pastDeleted(ctx context.Context, link snippet.Link) (snippet.Link, error) {
+	for range len(s.gone) { // bounded, because links may form a cycle
+		deletion, isGone := s.gone[link.To]
+		if !isGone {
+			break
+		}
+		link = deletion.Link.At(s.nowMs)
+	}
+	if next, err := s.get(ctx, link.To); next == nil { // a concurrent request may have deleted that one too
+		return snippet.Link{}, err
+	}
+	return link, nil
+}
+
+// decisive returns the link of n, if its direct successor is that of link.
+func (s *settlement) decisive(ctx context.Context, n *node, link snippet.Link) (snippet.Link, error) {
+	if link.To == n.doc.ID {
+		return snippet.Link{}, nil
+	}
+	id := link.To
+	successor, err := s.get(ctx, id)
+	if successor == nil {
+		return link, err
+	}
+	for seen := map[*node]bool{n: true}; lastsLonger(n.expiresMs, successor.expiresMs); {
+		seen[successor] = true
+		nextID := successor.link.At(s.nowMs).To
+		next, err := s.get(ctx, nextID)
+		if err != nil {
+			return link, err
+		}
+		if next == nil || seen[next] || lastsLonger(successor.expiresMs, next.expiresMs) {
+			break
+		}
+		id = nextID
+		successor = next
+	}
+	if !successor.hasExpired && !snippet.MayBeSuccessor(successor.doc.Metadata) && s.m.store.DatesLinks() {
+		successor.needsSuccessorField = true
+		s.markChanged(successor)
+	}
+	link = snippet.Link{To: id}
+	if lastsLonger(n.expiresMs, successor.expiresMs) {
+		link.ReturnsMs = successor.expiresMs
+	}
+	return link.At(s.nowMs), nil
+}
+
+// lastsLonger is outlives for Unix milliseconds, where 0 means never.
+func lastsLonger(firstMs, secondMs int64) bool {
+	return secondMs != 0 && (firstMs == 0 || firstMs > secondMs)
+}

@@ -1,0 +1,142 @@
+package facts
+
+import (
+	"context"
+	"slices"
+
+	"github.com/snipdb/snipdb/storage/snippet"
+)
+
+// An "undated" link doesn't say when it ends. Nodes below format level 14 write such links, their exports have them,
+// and so may the writes of any program. Nothing has kept an undated link true, so its meaning is derived from the
+// documents as they are:
+//
+//   - It is void if the document's text isn't the one that was replaced.
+//   - A note, and a fact that was suspended, are former versions only while their successor exists.
+//   - Any other undated link hides its version for good.
+//
+// The state machine reports each write that stores an undated link, and the rule then stores the derived link.
+
+// untilSuccessorArrives is the date of a derived link whose successor is missing. It has passed, so the version is
+// current. But the link stays stored, because the successor may be a later line of the same export.
+const untilSuccessorArrives = 1
+
+// deriveLinks replaces the undated links of documents by what they mean now.
+func (m *memory) deriveLinks(ctx context.Context, docs []document) error {
+	var waiting []*document
+	var successors []snippet.Key
+	for i := range docs {
+		doc := &docs[i]
+		if !doc.isUndated {
+			continue
+		}
+		hashes, err := m.hashText(ctx, doc)
+		if err != nil {
+			return err
+		}
+		doc.hash = hashes.composed
+		switch isVoid, needsSuccessor := readMark(doc, hashes); {
+		case isVoid:
+			doc.link = snippet.Link{}
+		case needsSuccessor:
+			waiting = append(waiting, doc)
+			successors = append(successors, keyOf(doc.link.To, doc.Owner))
+		}
+	}
+	if len(waiting) == 0 {
+		return nil
+	}
+	expiries, err := m.expiriesOf(ctx, successors)
+	for i, doc := range waiting {
+		switch expiresMs, exists := expiries[successors[i]]; {
+		case !exists:
+			doc.link.ReturnsMs = untilSuccessorArrives
+		case lastsLonger(unixMs(doc.ExpiresAt), expiresMs):
+			doc.link.ReturnsMs = expiresMs
+		}
+	}
+	return err
+}
+
+// readMark says what the metadata of a document means for its undated link, if its text has these hashes.
+func readMark(doc *document, hashes textHashes) (isVoid, needsSuccessor bool) {
+	storedHash, hasHash := decodeFields(doc.Metadata)[hashField].(string)
+	isUnedited := slices.Contains(hashes.all(), storedHash)
+	mark := markOf(doc.Metadata)
+	if mark["by"] != doc.link.To { // the writer of the link hasn't said which text it replaced
+		return hasHash && !isUnedited, false
+	}
+	if mark[textMember] != hashes.composed {
+		return true, false
+	}
+	if isUnedited {
+		return false, mark[suspendedByMember] == doc.link.To
+	}
+	return false, mark[needsSuccessorMember] == true
+}
+
+// expiriesOf returns the expiries of those documents that exist, in Unix milliseconds. It doesn't use memory.load,
+// which would go on to their successors, although links may form a cycle.
+func (m *memory) expiriesOf(ctx context.Context, keys []snippet.Key) (map[snippet.Key]int64, error) {
+	expiries := map[snippet.Key]int64{}
+	for _, q := range byOwner(slices.Compact(slices.Sorted(slices.Values(keys)))) {
+		for more := true; more; more = q.Cursor != "" {
+			page, err := m.store.List(ctx, q)
+			if err != nil {
+				return nil, err
+			}
+			for _, doc := range page.Items {
+				expiries[keyOf(doc.ID, doc.Owner)] = unixMs(doc.ExpiresAt)
+			}
+			q.Cursor = page.NextCursor
+		}
+	}
+	return expiries, nil
+}
+
+// linkNow returns the link from which the rule starts for a version.
+func (s *settlement) linkNow(ctx context.Context, n *node) (snippet.Link, error) {
+	isToBeDated := n.doc.isUndated && n.link.ForGood() && !n.isChanged && s.m.store.DatesLinks()
+	if n.link.ReturnsMs != untilSuccessorArrives && !isToBeDated {
+		return n.link.At(s.nowMs), nil
+	}
+	successor, err := s.get(ctx, n.link.To)
+	switch {
+	case successor == nil && isToBeDated:
+		return n.link, err
+	case isToBeDated:
+		return s.nextText(ctx, n, successor)
+	case successor == nil:
+		if _, isDeleted := s.gone[n.link.To]; isDeleted {
+			return snippet.Link{}, nil
+		}
+		return n.link, err
+	case successor.doc.Revision == 0, successor.doc.CreatedAt.After(n.doc.UpdatedAt.Time): // it only has the same id
+		return snippet.Link{}, nil
+	}
+	return snippet.Link{To: n.link.To}, nil
+}
+
+// nextText returns the link of a version that was replaced for good. Below format level 14, all earlier texts of an id
+// linked to that id. They would return together if it became temporary, so each now links to the text that followed it.
+func (s *settlement) nextText(ctx context.Context, n, successor *node) (snippet.Link, error) {
+	isEarlierText := func(n *node) bool {
+		return n.doc.CreatedAt.Equal(successor.doc.CreatedAt.Time) && markOf(n.doc.Metadata)["own_expires_ms"] != nil
+	}
+	if !isEarlierText(n) {
+		return n.link, nil
+	}
+	if err := s.loadPredecessors(ctx, []string{n.link.To}); err != nil {
+		return n.link, err
+	}
+	next := successor
+	for _, other := range s.incoming[n.link.To] {
+		saved := other.doc.saved
+		isNearer := saved.After(n.doc.saved.Time) && (next == successor || saved.Before(next.doc.saved.Time))
+		hidesForGood := !other.isDeleted && !lastsLonger(n.expiresMs, other.expiresMs)
+		if isNearer && hidesForGood && isEarlierText(other) {
+			next = other
+		}
+	}
+	return snippet.Link{To: next.doc.ID}, nil
+}
