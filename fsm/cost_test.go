@@ -398,6 +398,7 @@ var boundedOtherwise = map[string]string{
 	"discard_chunks":    "it deletes up to command.MaxStagedBytes of chunks one by one",
 	"tick":              "it deletes up to command.MaxStagedBytes of chunks one by one",
 	"remove_tombstones": "it deletes up to MaxRemovedTombstones small rows",
+	"clear_unsettled":   "it deletes up to MaxUnsettled small rows",
 	"purge":             "it shortens a page of stored results one by one, each of which an earlier entry has held",
 
 	"init_cluster":  "it writes system rows",
