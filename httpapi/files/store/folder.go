@@ -17,7 +17,7 @@ import (
 func (s *Source) StoreAll(
 	ctx context.Context, p *Plan, open func(Send) *File, done func(*File, Result, error) error,
 ) error {
-	g := &group{Source: s, byFile: p.byFile, spare: p.spare, done: done}
+	g := &group{Source: s, byFile: p.byFile, done: done}
 	for _, send := range p.Send {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -67,10 +67,6 @@ type group struct {
 	*Source
 	byFile map[string]*storedFile
 	done   func(*File, Result, error) error
-	// spare is Plan.spare. mayFail is set once a file is known to be refused even if those documents make room. It may
-	// be the new version of any of them, so they stay.
-	spare   int
-	mayFail bool
 
 	files []*File
 	keys  []string
@@ -86,9 +82,6 @@ func (g *group) flush(ctx context.Context) error {
 		}
 	}
 	for _, file := range g.files {
-		if g.mayFail && !file.Handover.sparesAll {
-			file.Handover.spareUpTo = 0
-		}
 		result, err := g.store(ctx, file, g.byFile)
 		if err := g.done(file, result, err); err != nil {
 			return err
@@ -122,21 +115,16 @@ func (g *group) storeTogether(ctx context.Context) (isStored bool, _ error) {
 			reports = append(reports, func() error { file.Stored(doc, isWritten); return nil })
 		}
 		deferred.Failed = func(doc *files.Document, why error) {
-			g.mayFail = true
 			reports = append(reports, func() error { file.Failed(doc, why); return nil })
 		}
 		result, err := collecting.store(ctx, &deferred, g.byFile)
 		if _, isRefused := errors.AsType[*FileError](err); err != nil && !isRefused {
 			return false, err
 		}
-		g.mayFail = g.mayFail || err != nil
 		reports = append(reports, func() error { return g.done(file, result, err) })
 	}
-	step := Step{Name: "0", Changes: c.changes}
-	outcome, err := g.Collection.Write(ctx, step)
+	outcome, err := g.Collection.Write(ctx, Step{Name: "0", Changes: c.changes})
 	if err != nil || outcome.Refusal != nil {
-		created := slices.DeleteFunc(slices.Clone(c.changes), func(c Change) bool { return c.Revision != 0 })
-		g.mayFail = g.mayFail || len(created)-step.Deletions() > g.spare
 		return false, err
 	}
 	for _, report := range reports {

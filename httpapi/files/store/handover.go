@@ -36,10 +36,8 @@ type Handover struct {
 	parks bool
 	// isForced is set if the sync holds nothing back.
 	isForced bool
-	// spareUpTo is the highest revision of the leaving files, if they may make room at a quota, or else 0. Unless
-	// sparesAll is set, only documents without additions do, and only at a quota of documents.
+	// spareUpTo is the highest revision of the leaving files, if they may make room at a quota, or else 0.
 	spareUpTo uint64
-	sparesAll bool
 	// tokens stands for leaving if the first release of format level 13 has made the plan.
 	tokens string
 }
@@ -50,7 +48,7 @@ type handoverFlag struct {
 }
 
 func (h *Handover) flags() []handoverFlag {
-	return []handoverFlag{{"renamed", &h.isRenamed}, {"parks", &h.parks}, {"forced", &h.isForced}, {"all", &h.sparesAll}}
+	return []handoverFlag{{"renamed", &h.isRenamed}, {"parks", &h.parks}, {"forced", &h.isForced}}
 }
 
 // String encodes the handover with a line for each file and each flag.
@@ -163,10 +161,10 @@ func (a *attempt) spareDocuments() []*stored {
 			case !a.Sync || !a.OwnersToken && !owners[d.owner]:
 			case s.arrival != nil && s.donor != d:
 				earlier = append(earlier, d)
-			case s.arrival != nil || d.revision > h.spareUpTo || !d.isTracked() || lacksBytes && !h.sparesAll:
+			case s.arrival != nil || d.revision > h.spareUpTo || !d.isTracked():
 			case d.added == nil:
 				plain = append(plain, d)
-			case h.sparesAll:
+			default:
 				labelled = append(labelled, d)
 			}
 		}

@@ -237,8 +237,9 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Quota(`"documents":4`)
 		f.Write("a.md", "", "e.md", "E", "b.md", "Edited")
 		f.Run("2 2 1 0", asOwner...)
-		f.Write("b.md", "", "c.md", "", "f.md", "F", "g.md", "G")
-		f.Run("2 2 2 0", asOwner...)
+		f.Write("b.md", "", "c.md", "", "f.md", "F", "g.md", "G") // either may be the new version of a missing file
+		f.Run("0 2 0 2", asOwner...)
+		f.Run("2 2 2 0", append([]string{"--force"}, asOwner...)...)
 		f.Want("d.md=D e.md=E f.md=F g.md=G")
 
 		f.Patch("d.md", `{"tag":1}`)
@@ -248,6 +249,19 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Write("i.md", "")
 		f.Run("1 3 1 0", asOwner...)
 	})
+
+	// snipctl stores a large file by itself, so it learns of the refusal only after the files before it.
+	for _, filler := range []int{0, 100_000} {
+		run(fmt.Sprint("a missing file keeps its room while its successor is refused ", filler), func(f *foldertest.Folder) {
+			f.Write("a.md", salaries, "b.md", pumps, "c.md", "C")
+			f.Run("3 0 0 0", asOwner...)
+			f.Request("PUT", "/docs/z.md", `{"content":"Typed"}`)
+			f.Quota(`"documents":3`)
+			f.Write("a.md", "", "b.md", "", "new.md", bicycles, "z.md", salaries+strings.Repeat(" more", filler)+".")
+			f.Importer(f, asOwner...)
+			f.Has(salaries, 1)
+		})
+	}
 
 	run("a forced sync replaces many files at the quota", func(f *foldertest.Folder) {
 		f.Notes("old/%d.md", 45)
