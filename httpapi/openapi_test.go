@@ -417,6 +417,9 @@ func describedParameters(r *route) []object {
 	if slices.Contains(r.Params, wire.ParamSource) {
 		add("header", wire.HeaderFolder)
 	}
+	if r.Body.File {
+		add("header", wire.HeaderModified)
+	}
 	return out
 }
 

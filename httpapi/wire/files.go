@@ -6,6 +6,10 @@ import "encoding/json"
 // Clients send it unasked, so it is a header, which a node that knows no sources ignores.
 const HeaderFolder = "X-Snipdb-Folder"
 
+// HeaderModified is when an uploaded file was last changed, in milliseconds since 1970. If an earlier release has
+// stored the file by itself, only this shows that a user's correction is newer than the file.
+const HeaderModified = "X-Snipdb-Modified"
+
 // FileResult is the response of POST …/files. At least one document was stored. Check Failed for the others.
 type FileResult struct {
 	// Documents is how many documents of the file are stored now. The unchanged ones among them were not written again.

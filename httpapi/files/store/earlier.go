@@ -1,6 +1,8 @@
 package store
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
@@ -9,6 +11,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // This file recognises the documents that earlier releases have imported. Their origin has no Origin.For. The first
@@ -23,6 +26,8 @@ const (
 	earlierParserVersion = 16
 	// earlierHashDigits is the length of snipctl's hash of a file, without that of the caller's metadata.
 	earlierHashDigits = 32
+	// firstTrueYear is later than the fixed dates that reproducible builds and packages give to all their files.
+	firstTrueYear = 2001
 )
 
 // earlierOrigin has the fields of Origin that only earlier releases have written.
@@ -126,12 +131,8 @@ func (a *attempt) isEarlierUnchanged(e *entry) bool {
 	if earlier == nil {
 		return false
 	}
-	// A file that was stored by itself has no hash. An edited text that is newer than its file is a correction.
-	if earlier.Hash == "" {
-		modified := a.file.Modified
-		isOwn := a.has(e.former) && e.former.File == a.file.Name
-		return isOwn && !a.Replace && !modified.IsZero() && modified.Before(earlier.writtenAt) &&
-			e.former.text != textHash(e.parsed.Texts())
+	if earlier.Hash == "" { // the file was stored by itself
+		return a.isCorrected(e)
 	}
 	if earlier.Documents > 0 {
 		return earlier.Hash == contentOf(a.file.SHA256())+a.earlierParameters()
@@ -146,6 +147,24 @@ func (a *attempt) isEarlierUnchanged(e *entry) bool {
 	}
 	hash, hasMetadata := strings.CutSuffix(earlier.Hash, suffix)
 	return hasMetadata && slices.Contains(a.Options.EarlierHashes(a.file.Name, a.file.Open), hash)
+}
+
+// isCorrected reports whether a user has corrected the stored document of an entry, which has no hash of its file. That
+// is so if its edited text is newer than the file. The correction still ends if the caller imposes other values.
+func (a *attempt) isCorrected(e *entry) bool {
+	d, modified := e.former, a.file.Modified
+	if !a.has(d) || d.File != a.file.Name || a.Replace || d.text == textHash(e.parsed.Texts()) {
+		return false
+	}
+	held := cmp.Or(d.added, &additions{})                                     // such an origin lists no fields
+	imposed, _ := snippet.CanonicalMetadata("metadata", reencode(a.Metadata)) // it has been validated
+	for name, value := range FieldsOf(imposed) {
+		if !bytes.Equal(held.fields[name], value) {
+			return false
+		}
+	}
+	hasExpiry := a.ExpiresAt.IsZero() || a.ExpiresAt.UnixMilli() == held.expiresAt.UnixMilli()
+	return hasExpiry && modified.Year() >= firstTrueYear && modified.Before(d.earlier.writtenAt)
 }
 
 // earlierParameters returns the hash of an upload's parameters in the first release of format level 13.

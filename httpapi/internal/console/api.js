@@ -135,7 +135,7 @@ export function mayWrite(collection) {
 /**
  * @typedef {{
  *   method?: string, json?: unknown, body?: BodyInit, type?: string, revision?: number, key?: string,
- *   signal?: AbortSignal, seconds?: number,
+ *   signal?: AbortSignal, seconds?: number, headers?: Record<string, string>,
  * }} Options
  * `revision` is that of the document that the change is for: if there is a newer one, the request fails.
  * `key` makes a write safe to repeat.
@@ -154,7 +154,7 @@ export const newKey = () =>
  * @returns {Promise<Reply>}
  */
 export async function send(path, options = {}) {
-  const headers = new Headers();
+  const headers = new Headers(options.headers);
   const token = access.token;
   if (token) headers.set("Authorization", `Bearer ${headerBytes(token)}`);
   if (options.json !== undefined) headers.set("Content-Type", "application/json");

@@ -192,7 +192,8 @@ export class Upload {
     const folder = folderOf(path);
     const common = { name: path, source: sources.get(folder), in_folder: folder && "true", sync: sync ? "true" : "" };
     const target = at(collection, "files") + query({ ...common, ...parameters });
-    const options = { method: "POST", type: "application/octet-stream", body, key: newKey(), seconds };
+    const headers = { "X-Snipdb-Modified": String(body.lastModified) };
+    const options = { method: "POST", type: "application/octet-stream", body, key: newKey(), seconds, headers };
     for (let tries = 1; ; tries++) {
       try {
         return await ask(target, options);

@@ -191,8 +191,9 @@ func movedTextScenarios(isUpload bool, run func(name string, test func(f *folder
 func TestTheCorrectionOfAFileThatAnEarlierReleaseStoredByItselfStays(t *testing.T) {
 	t.Parallel()
 	startFolderTests(t)("notes", func(f *foldertest.Folder) {
-		f.Write("a.md", "A", "b.md", "Edited")
-		for name, age := range map[string]time.Duration{"a.md": time.Hour, "b.md": -time.Hour} {
+		f.Write("a.md", "A", "b.md", "Edited", "c.md", "Undated")
+		ages := map[string]time.Duration{"a.md": time.Hour, "b.md": -time.Hour, "c.md": time.Since(time.Unix(1, 0))}
+		for name, age := range ages {
 			if err := os.Chtimes(filepath.Join(f.Dir, name), time.Time{}, time.Now().Add(-age)); err != nil {
 				t.Fatal(err)
 			}
@@ -204,9 +205,9 @@ func TestTheCorrectionOfAFileThatAnEarlierReleaseStoredByItselfStays(t *testing.
 			succeed(f.At(filepath.Join(f.Dir, name)))
 		}
 		succeed(f, "--sync")
-		f.Want("a.md=Corrected b.md=Edited")
+		f.Want("a.md=Corrected b.md=Edited c.md=Undated")
 		f.Write("a.md", "Again")
 		succeed(f, "--sync")
-		f.Want("a.md=Again b.md=Edited")
+		f.Want("a.md=Again b.md=Edited c.md=Undated")
 	})
 }
