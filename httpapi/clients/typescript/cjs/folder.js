@@ -59,12 +59,17 @@ async function filesOf(folder, { skip, noIgnore }, skipped) {
                 console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${tooLarge}`);
             }
             else {
-                found.push([name, () => fs.readFile(location)]);
+                found.push([name, () => readFile(location, name)]);
             }
         }
     }
     await walk(Buffer.from(root), await rulesAbove(root));
     return new Map(found.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b))));
+}
+async function readFile(location, name) {
+    const fs = builtin("node:fs/promises");
+    const bytes = await fs.readFile(location);
+    return new File([bytes], name, { lastModified: (await fs.stat(location)).mtimeMs });
 }
 const builtin = (name) => (globalThis).process?.getBuiltinModule?.(name);
 function join(folder, name) {
@@ -97,8 +102,10 @@ const sourceOf = (folder) => builtin("node:path").resolve(folder);
 exports.sourceOf = sourceOf;
 async function describe(paths, skipped) {
     const files = [];
-    for (const [path, read] of paths)
-        files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(await read()).digest("hex") });
+    for (const [path, read] of paths) {
+        const bytes = await (await read()).bytes();
+        files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(bytes).digest("hex") });
+    }
     const left = [...skipped.keys()].filter((path) => skipped.get(path) !== empty);
     const failed = left.filter((path) => skipped.get(path) === tooLarge);
     return { files, skipped: left.filter((path) => skipped.get(path) !== tooLarge), failed };

@@ -52,8 +52,9 @@ async function putFolder(scope, folder, options) {
     if (typeof metadata === "function")
         for (const name of paths.keys())
             fields.set(name, (0, values_js_1.jsonOf)((await metadata(name)) ?? {}, "metadata"));
-    for (const file of listing.files)
-        Object.assign(file, { metadata: fields.get(file.path) });
+    if (sync)
+        for (const file of listing.files)
+            Object.assign(file, { metadata: fields.get(file.path) });
     const compare = async (more) => {
         const body = JSON.stringify({ ...listing, force, ...more });
         const query = new URLSearchParams({ source: (0, folder_js_1.sourceOf)(folder), ...Object.fromEntries(common) });
@@ -146,6 +147,8 @@ function imposed(scope, { owner, metadata, expiresAt, idPrefix, encoding, source
     return query;
 }
 async function send(scope, file, query, { forceOwner, wait, timeout, signal }, headers = {}) {
+    if ("lastModified" in file)
+        headers = { ...headers, "X-Snipdb-Modified": Number(file.lastModified).toFixed() };
     const request = {
         method: "POST", path: `${scope.path}/files`, query, body: new Blob([(file)]),
         type: "application/octet-stream", slow: true, divisible: true, wait: Boolean(wait), headers, timeout, signal,

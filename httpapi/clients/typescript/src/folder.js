@@ -2,7 +2,7 @@ import { SnipdbError } from "./errors.js";
 import { fromWindows1252, isIgnored, maxRulesBytes, parseRules } from "./gitignore.js";
 
 /** @import { Rule } from "./gitignore.js" */
-/** @typedef {() => Promise<Uint8Array>} Read */
+/** @typedef {() => Promise<File>} Read */
 
 const maxFileBytes = 64 << 20; // what a node accepts
 const packageFolders = ["node_modules", "site-packages"];
@@ -72,7 +72,7 @@ export async function filesOf(folder, { skip, noIgnore }, skipped) {
         skipped.set(name, tooLarge);
         console.warn(`snipdb: ${JSON.stringify(name)} is left out, because it is ${tooLarge}`);
       } else {
-        found.push([name, () => fs.readFile(location)]);
+        found.push([name, () => readFile(location, name)]);
       }
     }
   }
@@ -80,6 +80,18 @@ export async function filesOf(folder, { skip, noIgnore }, skipped) {
   await walk(Buffer.from(root), await rulesAbove(root));
   // Of two records with one id, the first keeps it. So the order must be that of snipctl.
   return new Map(found.sort(([a], [b]) => Buffer.compare(Buffer.from(a), Buffer.from(b))));
+}
+
+/**
+ * Reads a file. Its time is read last, so that it is never older than the bytes.
+ *
+ * @param {Uint8Array} location
+ * @param {string} name
+ */
+async function readFile(location, name) {
+  const fs = builtin("node:fs/promises");
+  const bytes = await fs.readFile(location);
+  return new File([bytes], name, { lastModified: (await fs.stat(location)).mtimeMs });
 }
 
 /**
@@ -154,8 +166,10 @@ export const sourceOf = (folder) => builtin("node:path").resolve(folder);
  */
 export async function describe(paths, skipped) {
   const files = [];
-  for (const [path, read] of paths)
-    files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(await read()).digest("hex") });
+  for (const [path, read] of paths) {
+    const bytes = await (await read()).bytes();
+    files.push({ path, sha256: builtin("node:crypto").createHash("sha256").update(bytes).digest("hex") });
+  }
   const left = [...skipped.keys()].filter((path) => skipped.get(path) !== empty);
   const failed = left.filter((path) => skipped.get(path) === tooLarge);
   return { files, skipped: left.filter((path) => skipped.get(path) !== tooLarge), failed };
