@@ -32,7 +32,7 @@ const fieldTextBytes = 16
 
 // FieldKeys returns the sorted keys of a document with this canonical metadata.
 func FieldKeys(metadata []byte) []string {
-	keys := appendFieldKeys(nil, nil, metadata)
+	keys := appendFieldKeys(nil, 0, metadata)
 	if len(keys) > MaxFieldKeys {
 		return []string{ManyFields}
 	}
@@ -41,13 +41,13 @@ func FieldKeys(metadata []byte) []string {
 
 // appendFieldKeys adds the keys of an object to a sorted set. It stops once there are too many, so that large metadata
 // doesn't hold up the state machine.
-func appendFieldKeys(keys []string, parent, object []byte) []string {
+func appendFieldKeys(keys []string, parent pathSum, object []byte) []string {
 	for name, raw := range objectFields(object) {
-		path := joinPath(parent, name)
+		path := parent.with(name)
 		values := [][]byte{raw}
 		switch raw[0] {
 		case '{':
-			keys = appendFieldKeys(keys, path, raw)
+			keys = appendFieldKeys(keys, path.inside(), raw)
 		case '[':
 			values = slices.AppendSeq(values, arrayElements(raw))
 		}
@@ -59,7 +59,7 @@ func appendFieldKeys(keys []string, parent, object []byte) []string {
 			if v.kind == kindNull {
 				continue
 			}
-			key := string(v.appendKey(pathKey(path)))
+			key := string(v.appendKey(path.key()))
 			if at, found := slices.BinarySearch(keys, key); !found {
 				keys = slices.Insert(keys, at, key)
 			}
@@ -74,18 +74,18 @@ func ObjectListKeys(metadata []byte) []string {
 	if !bytes.Contains(metadata, []byte("[{")) && !bytes.Contains(metadata, []byte(",{")) { // the usual case
 		return nil
 	}
-	return appendObjectListKeys(nil, nil, metadata)
+	return appendObjectListKeys(nil, 0, metadata)
 }
 
-func appendObjectListKeys(keys []string, parent, object []byte) []string {
+func appendObjectListKeys(keys []string, parent pathSum, object []byte) []string {
 	for name, raw := range objectFields(object) {
 		switch {
 		case len(keys) > MaxFieldKeys:
 			return keys
 		case raw[0] == '{':
-			keys = appendObjectListKeys(keys, joinPath(parent, name), raw)
+			keys = appendObjectListKeys(keys, parent.with(name).inside(), raw)
 		case raw[0] == '[' && hasObject(raw):
-			key := string(listAt(pathKey(joinPath(parent, name))).First)
+			key := string(listAt(parent.with(name).key()).First)
 			if !slices.Contains(keys, key) {
 				keys = append(keys, key)
 			}
@@ -103,20 +103,22 @@ func hasObject(list []byte) bool {
 	return false
 }
 
-// joinPath returns the path of a field in an object at parent. name is in quotes.
-func joinPath(parent, name []byte) []byte {
-	if parent == nil {
-		return name[1 : len(name)-1]
-	}
-	return slices.Concat(parent, []byte{'.'}, name[1:len(name)-1])
+// pathSum is the CRC-32 of the beginning of a path. The paths themselves are never built: each field repeats the path
+// of its parent, so 1 MiB of metadata can have 30 GiB of them.
+type pathSum uint32
+
+// with appends a name, which is in quotes.
+func (s pathSum) with(name []byte) pathSum {
+	return pathSum(crc32.Update(uint32(s), crc32.IEEETable, unquoted(name)))
 }
 
-func pathKey(path []byte) []byte {
-	return binary.BigEndian.AppendUint32(make([]byte, 0, 32), crc32.ChecksumIEEE(path))
-}
+// inside appends the dot before the name of a nested field.
+func (s pathSum) inside() pathSum { return s.with([]byte(`"."`)) }
+
+func (s pathSum) key() []byte { return binary.BigEndian.AppendUint32(make([]byte, 0, 32), uint32(s)) }
 
 // key returns the prefix of the keys for a field.
-func (p path) key() []byte { return pathKey(p.whole[1 : len(p.whole)-1]) }
+func (p path) key() []byte { return pathSum(0).with(p.whole).key() }
 
 // appendKey appends the kind and the value.
 func (v operand) appendKey(dst []byte) []byte {
@@ -200,12 +202,11 @@ func (p path) lookup(first, last []byte) *Lookup {
 
 func (p path) orInside(l *Lookup) *Lookup {
 	any := []*Lookup{l}
+	var parent pathSum
 	for i := 1; i < len(p.parts); i++ {
-		var parent []byte
-		for _, part := range p.parts[:i] {
-			parent = joinPath(parent, part)
-		}
-		lists := listAt(pathKey(parent))
+		parent = parent.with(p.parts[i-1])
+		lists := listAt(parent.key())
+		parent = parent.inside()
 		lists.ObjectLists = true
 		any = append(any, lists)
 	}

@@ -2,12 +2,15 @@ package snippet
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"math/big"
 	"reflect"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -398,5 +401,39 @@ func TestExactOperators(t *testing.T) {
 		if f.Matches([]byte(test.metadata)) != test.want || test.want && !found(f, []byte(test.metadata)) {
 			t.Errorf("%s must be %t for %s, also by the field index", test.filter, test.want, test.metadata)
 		}
+	}
+}
+
+// The state machine computes these keys, so a long name must not be copied for each of the fields below it.
+func TestTheKeysOfMetadataTakeLinearMemory(t *testing.T) {
+	for _, value := range []string{"{}", "null", "[{}]"} {
+		metadata := fmt.Appendf(nil, `{"a":[{}],"%s":{"0":1`, strings.Repeat("n", 50_000))
+		for i := range 5000 {
+			metadata = fmt.Appendf(metadata, `,"f%04d":%s`, i, value)
+		}
+		metadata = append(metadata, "}}"...)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		FieldKeys(metadata)
+		ObjectListKeys(metadata)
+		runtime.ReadMemStats(&after)
+		if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 20*uint64(len(metadata)) {
+			t.Errorf("fields that are %s: %d bytes of metadata allocate %d", value, len(metadata), allocated)
+		}
+	}
+}
+
+// The keys are stored, so each must begin with the checksum of the whole path, as in all releases.
+func TestAKeyBeginsWithTheChecksumOfItsPath(t *testing.T) {
+	var got, want []uint32
+	for _, key := range FieldKeys([]byte(`{"":{"":{"x":1}},"a":{"b.c":{"d\"":true}}}`)) {
+		got = append(got, binary.BigEndian.Uint32([]byte(key)))
+	}
+	for _, path := range []string{"", ".", "..x", "a", "a.b.c", `a.b.c.d\"`} {
+		want = append(want, crc32.ChecksumIEEE([]byte(path)))
+	}
+	slices.Sort(want)
+	if !slices.Equal(got, want) {
+		t.Errorf("the keys begin with %x, want %x", got, want)
 	}
 }
