@@ -30,7 +30,7 @@ const (
 	firstTrueYear = 2001
 )
 
-// earlierOrigin has the fields of Origin that only earlier releases have written.
+// earlierOrigin has the fields of Origin that only earlier releases need.
 type earlierOrigin struct {
 	// Hash is one of three: an upload's of its file, snipctl's of a file that is one document, or else snipctl's of the
 	// document. An untracked document has none.
@@ -61,6 +61,14 @@ func (o *Origin) completeEarlier(doc *Document, fields map[string]json.RawMessag
 	o.Expires = true
 	if o.Inode == nil {
 		o.Fields = hashNames(withoutOrigin(fields))
+	}
+}
+
+// protect sets Inode if a document is written with fields that users have added. Otherwise the first release of format
+// level 13, which may still sync the folder during an upgrade, would take them for the file's and drop them.
+func (o *Origin) protect(added *additions) {
+	if added != nil && len(added.fields) > 0 {
+		o.Inode = new("")
 	}
 }
 

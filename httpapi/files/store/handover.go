@@ -265,6 +265,7 @@ func (a *attempt) parkedCopy(d *stored, doc *Document) *files.Document {
 	o.File = parkedName(a.file.Name)
 	o.For, o.Text, o.Sum, o.earlierOrigin = o.bindingTo(id, d.owner), d.text, "", earlierOrigin{}
 	fields = withoutOrigin(fields)
+	o.protect(d.added)
 	fields[OriginField] = reencode(o)
 	parked := files.NewDocument(id, d.owner, doc.Title, reencode(fields), doc.Texts)
 	parked.First.ExpiresAt = files.OptionalTime(doc.ExpiresAt)

@@ -178,7 +178,9 @@ func (a *attempt) planChanges(e *entry) {
 	default:
 		a.stale = append(a.stale, donor)
 	}
-	put.First.ExpiresAt = files.OptionalTime(a.additionsFor(e).giveTo(fields, put.ExpiresAt()))
+	added := a.additionsFor(e)
+	put.First.ExpiresAt = files.OptionalTime(added.giveTo(fields, put.ExpiresAt()))
+	origin.protect(added)
 	fields[OriginField] = reencode(origin)
 	put.First.Metadata = reencode(fields)
 	change.Put = &put

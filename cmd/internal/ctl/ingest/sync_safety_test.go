@@ -274,6 +274,47 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Run("45 0 45 0", append([]string{"--force"}, asOwner...)...)
 	})
 
+	// The text is too large to share a write with a deletion. The table's rows move until the longer ids fill the quota.
+	for name, text := range map[string]string{
+		"a.txt": strings.Repeat(strings.Repeat("-", 900)+" row\n\n", 1800),
+		"a.csv": foldertest.NumberedRows(1, 40),
+	} {
+		run("force keeps a renamed file that is refused "+name, func(f *foldertest.Folder) {
+			f.Write(name, text, "other.md", "Other")
+			f.Importer(f, asOwner...)
+			labelled := map[string]string{"a.txt": "a.txt", "a.csv": "a.csv:40"}[name]
+			label(f, labelled)
+			f.Quota(`"bytes":%d`, f.Usage().Bytes+50)
+			f.Move(name, "longer-"+name)
+			for _, flags := range [][]string{asOwner, append([]string{"--force"}, asOwner...)} {
+				result := f.Importer(f, flags...)
+				if result.Err == nil || result.Report.HeldBack > 0 || strings.Contains(result.Messages, "--force") {
+					f.T.Errorf("with %v: %+v\n%s", flags, result.Report, result.Messages)
+				}
+				f.Has("row", strings.Count(text, "row"))
+				wantExpiring(f, labelled)
+			}
+			f.Quota("")
+			f.Importer(f, asOwner...)
+			f.Has("row", strings.Count(text, "row"))
+			wantExpiring(f, "longer-"+labelled)
+		})
+	}
+
+	run("the last release can tell the added fields of a renamed file", func(f *foldertest.Folder) {
+		f.Write("a.md", salaries, "b.md", pumps)
+		f.Run("2 0 0 0", "--sync")
+		label(f, "a.md")
+		f.Move("a.md", "c.md")
+		f.Move("b.md", "d.md")
+		f.Run("2 0 2 0", "--sync")
+		for _, doc := range f.Documents() {
+			if hasInode := foldertest.OriginOf(doc).Inode != nil; hasInode != (doc.ID == "c.md") {
+				f.T.Errorf("%s has the metadata %s", doc.ID, doc.Metadata)
+			}
+		}
+	})
+
 	run("a large rename at the quota breaks off", func(f *foldertest.Folder) {
 		f.Write("t.csv", foldertest.NumberedRows(1, 1200))
 		f.Run("1200 0 0 0", asOwner...)
