@@ -19,3 +19,11 @@ func TestHugeMetadataIsRefusedUnparsed(t *testing.T) {
 		t.Errorf("%.0f allocations", allocations)
 	}
 }
+
+func TestTheRefusalOfALongTextHasAdviceForAnImport(t *testing.T) {
+	b := &Builder{maxTextBytes: 1}
+	_, err := b.PutDocument("d", &wire.DocumentInput{Content: wire.Content{"too long"}})
+	if err == nil || !strings.Contains(err.Error(), "divide a file into smaller ones") {
+		t.Error(err)
+	}
+}
