@@ -80,6 +80,12 @@ var ordinaryWrites = []struct {
 	{"an overwritten successor is deleted", []string{`PUT /docs/rome {"content":"Graz"}`, "DELETE /docs/rome"}, "Note"},
 	{"a batch deletes the trip and puts it again", []string{`POST /batch {"operations":[{"op":"delete_doc","id":"rome"},
 		{"op":"put_doc","id":"rome","doc":{"content":"Graz"}}]}`}, "Faro>Lyon Graz Lyon>Graz Note>Faro"},
+	{"a batch makes the home temporary and deletes it", []string{"DELETE /docs/rome", `POST /batch {"operations":[
+		{"op":"patch_doc","id":"lyon","patch":{"expires_at":"2999-01-01T00:00:00Z"}},{"op":"delete_doc","id":"lyon"}]}`},
+		"Faro Note>Faro"},
+	{"a note has a field of its own for a hash", []string{
+		`PATCH /docs/note {"metadata":{"text_sha256":"unknown"}}`, "DELETE /docs/rome", "DELETE /docs/lyon",
+	}, "Note"},
 	{"a note's text is remembered", []string{`POST /remember {"text":"Note"}`, `POST /remember {"id":"x","text":"X","replaces":["note"]}`,
 		"DELETE /docs/x"}, "Faro>Lyon Lyon>Rome Note Rome"},
 	{"a link is copied to another text", []string{`PUT /docs/copy {"content":"Copy","metadata":{"_snipdb_replaced_by":"rome",
@@ -124,6 +130,45 @@ func TestAWriteThatClosesACycleCutsTheOtherLink(t *testing.T) {
 	n.want(t, 200, nil, "PATCH", "/v1/collections/c/docs/rome", `{"metadata":{"_snipdb_replaced_by":"faro"}}`)
 	n.settleFacts(t)
 	n.wantHistory(t, "Faro>Lyon", "Lyon", "Note>Faro", "Rome>Faro")
+}
+
+// With ids per owner, a batch may as well put the new owner's document first.
+func TestAMoveThatPutsBeforeItDeletesErasesNothing(t *testing.T) {
+	const ana, ben = `"owner":{"type":"user","id":"ana"}`, `"owner":{"type":"user","id":"ben"}`
+	n := startNode(t, nil)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c", `{"ids":"per_owner"}`)
+	n.remember(t, `{"id":"faro","text":"Faro",`+ana+`}`)
+	n.remember(t, `{"id":"lyon","text":"Lyon","replaces":["faro"],`+ana+`}`)
+	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[
+		{"op":"put_doc","id":"lyon","doc":{"content":"Lyon",`+ben+`}},{"op":"delete_doc","id":"lyon",`+ana+`}]}`)
+	n.settleFacts(t)
+	n.wantHistory(t, "Faro>Lyon", "Lyon")
+}
+
+// A sync puts the lines of an export, and then deletes the documents that the export lacks.
+func TestANewerExportRestoresAFactInACopy(t *testing.T) {
+	n := startNode(t, nil)
+	export := func() string { return string(n.want(t, 200, nil, "GET", "/v1/collections/c/export", "").body) }
+	load := func(lines string) {
+		n.want(t, 200, nil, "POST", "/v1/collections/c/import", lines, "Content-Type", "application/x-ndjson")
+	}
+	n.remember(t, `{"id":"faro","text":"Faro"}`)
+	n.remember(t, `{"text":"Faro"}`)
+	early := export()
+	n.remember(t, `{"id":"lyon","text":"Lyon","replaces":["faro"]}`)
+	replaced := export()
+	n.remember(t, `{"text":"Faro"}`)
+	n.want(t, 200, nil, "POST", forgetPath, `{"ids":["lyon"]}`)
+	restored := export()
+
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c", "")
+	load(replaced)
+	load(early)
+	n.wantHistory(t, "Faro>Lyon", "Lyon")
+	load(restored)
+	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/lyon", "")
+	n.settleFacts(t)
+	n.wantHistory(t, "Faro")
 }
 
 func TestLateSettlingSparesWhatWasRestored(t *testing.T) {

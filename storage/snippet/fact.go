@@ -2,6 +2,8 @@ package snippet
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"strconv"
 )
@@ -69,6 +71,13 @@ const UnlinkPatch = `{"` + LinkField + `":null,"` + MarkField + `":null}`
 
 // IsFact reports whether a document with this canonical metadata was stored by remember.
 func IsFact(metadata []byte) bool { return field(metadata, `"`+FactHashField+`"`) != nil }
+
+// HasFactHash is IsFact with the check that the field has the form of a SHA-256. It decides what may be erased, because
+// a program may have a field of its own with that name.
+func HasFactHash(metadata []byte) bool {
+	hash, err := hex.DecodeString(string(bytes.Trim(field(metadata, `"`+FactHashField+`"`), `"`)))
+	return err == nil && len(hash) == sha256.Size
+}
 
 // MayBeSuccessor reports whether former versions may link to a document with this canonical metadata.
 func MayBeSuccessor(metadata []byte) bool {

@@ -190,8 +190,10 @@ func (s *settlement) settleLink(ctx context.Context, n *node) error {
 	if link, err = s.decisive(ctx, n, link); err != nil {
 		return err
 	}
+	// The link may be older than the expiry with which its successor was deleted, as when one batch has done both.
+	wasReplacedForGood := n.link.ForGood() && !lastsLonger(n.expiresMs, deletion.ExpiresMs)
 	switch {
-	case hasLostSuccessor && n.doc.remembered && n.link.ForGood() && !link.ForGood():
+	case hasLostSuccessor && n.doc.remembered && wasReplacedForGood && !link.ForGood():
 		s.delete(n)
 		deletion.Link = link
 		s.gone[n.doc.ID] = deletion

@@ -7,6 +7,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 // Any write may change a version of a fact. Its result then says so, and the links to that version are settled before
@@ -18,14 +19,14 @@ func (o *Operation) setLinks(c *command.Command) {
 		return
 	}
 	mutations := c.Mutations()
-	lastPut := lastPuts(mutations)
-	for i, m := range mutations {
+	kept := keptIDs(mutations)
+	for _, m := range mutations {
 		switch {
 		case m.DocumentKey() == "" && m.GetDeleteDocuments() == nil && m.GetPatchDocuments() == nil:
 			// Links stay within an owner, so none is left when an owner or a collection is deleted.
 		case o.Links != command.Links_UNSPECIFIED:
 			m.Links = o.Links
-		case m.GetDeleteDocument() != nil && lastPut[m.DocumentKey().ID()] > i:
+		case m.GetDeleteDocument() != nil && kept[m.DocumentKey().ID()]:
 			m.Links = command.Links_PUT_AGAIN
 		default:
 			m.Links = command.Links_FOLLOW
@@ -33,20 +34,24 @@ func (o *Operation) setLinks(c *command.Command) {
 	}
 }
 
-// lastPuts returns the position of the last put of each id, for whichever owner, if a batch also has a deletion. The
-// state machine can't tell that an id is put again, because each shard of a transaction sees only its part.
-func lastPuts(mutations []*command.Mutation) map[string]int {
+// keptIDs returns the ids that a batch with a deletion leaves put, for whichever owner. The state machine can't tell
+// that, because each shard of a transaction sees only its part.
+func keptIDs(mutations []*command.Mutation) map[string]bool {
 	isDeletion := func(m *command.Mutation) bool { return m.GetDeleteDocument() != nil }
 	if len(mutations) == 1 || !slices.ContainsFunc(mutations, isDeletion) {
 		return nil
 	}
-	positions := map[string]int{}
-	for i, m := range mutations {
-		if m.GetPutDocument() != nil {
-			positions[m.DocumentKey().ID()] = i
+	kept := map[string]bool{}
+	deletedLater := map[snippet.Key]bool{}
+	for _, m := range slices.Backward(mutations) {
+		switch key := m.DocumentKey(); {
+		case isDeletion(m):
+			deletedLater[key] = true
+		case m.GetPutDocument() != nil && !deletedLater[key]:
+			kept[key.ID()] = true
 		}
 	}
-	return positions
+	return kept
 }
 
 // takeVersions removes the changed versions from a result, which may be nil, and returns them.
