@@ -72,6 +72,12 @@ var ordinaryWrites = []struct {
 	{"the trip has expired", []string{`PATCH /docs/rome {"expires_at":"2001-01-01T00:00:00Z"}`}, "Faro>Lyon Lyon Note>Faro"},
 	{"the trip becomes a move", []string{`PATCH /docs/rome {"expires_at":null}`, "DELETE /docs/rome"}, "Note"},
 	{"a text is put again", []string{`PUT /docs/lyon {"content":"Lyon"}`}, unchangedTrip},
+	{"a fact whose text was put again is erased", []string{
+		`PUT /docs/faro {"content":"Faro","metadata":{"source":"app"}}`, "DELETE /docs/rome", "DELETE /docs/lyon",
+	}, "Note"},
+	{"a current fact whose text was put again is erased", []string{
+		`PUT /docs/rome {"content":"Rome"}`, `POST /remember {"id":"graz","text":"Graz","replaces":["rome"]}`, "DELETE /docs/graz",
+	}, "Note"},
 	{"a text is edited", []string{`PATCH /docs/faro/snippets/0 {"content":"Fargo"}`}, "Fargo Lyon>Rome Note>Fargo Rome"},
 	{"an edited fact is erased", []string{
 		`PATCH /docs/rome/snippets/0 {"content":"Roma"}`, `POST /remember {"id":"graz","text":"Graz","days":99999,"replaces":["rome"]}`,
