@@ -2,6 +2,8 @@ package mcpserver
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -27,10 +29,19 @@ type replacedMemories struct {
 func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInput) replacedMemories {
 	in.DryRun = true
 	preview, _, err := c.client.Forget(ctx, m.collection, in)
-	if err != nil || len(preview.FormerVersionIDs) == 0 {
+	request := wire.RecallInput{Owner: in.Owner, History: true}
+	refused, _ := errors.AsType[*client.Error](err)
+	switch {
+	case refused != nil && refused.Problem.Field == "dry_run":
+		// A node of format level 13 knows no dry run. Read all predecessors; showDeleted leaves out the kept ones.
+		ids, _ := json.Marshal(in.IDs) // can't fail for strings
+		request.Filter = fmt.Appendf(nil, `{"_snipdb_replaced_by":{"$in":%s}}`, ids)
+		preview = &wire.ForgetResult{}
+	case err != nil || len(preview.FormerVersionIDs) == 0:
 		return replacedMemories{incomplete: err != nil}
+	default:
+		request.IDs = client.Only(preview.FormerVersionIDs)
 	}
-	request := wire.RecallInput{IDs: client.Only(preview.FormerVersionIDs), Owner: in.Owner, History: true}
 	found, _, err := c.client.Recall(ctx, m.collection, request, remote.Linearizable)
 	if err != nil {
 		return replacedMemories{incomplete: true}
@@ -41,7 +52,8 @@ func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInp
 	replaced := replacedMemories{incomplete: found.More}
 	for _, f := range found.Facts {
 		switch {
-		case !slices.Contains(in.IDs, f.ReplacedBy), onlyOwnerless && f.Owner != nil:
+		case !slices.Contains(in.IDs, f.ReplacedBy), slices.Contains(in.IDs, f.ID), onlyOwnerless && f.Owner != nil:
+		case refused != nil && !slices.Contains(in.IDs, f.CurrentID): // it passes to the next version
 		case len(replaced.shown) == maxAlsoDeleted:
 			replaced.incomplete = true
 		default:
@@ -54,7 +66,8 @@ func (m *memories) readReplaced(ctx context.Context, c caller, in wire.ForgetInp
 // showDeleted adds to out the replaced memories that forget has deleted.
 func showDeleted(replaced replacedMemories, r *wire.ForgetResult, out *forgetOutput) {
 	if r.FormerVersions > 0 {
-		out.AlsoDeleted = replaced.shown
+		isKept := func(f foundMemory) bool { return slices.Contains(r.Kept, f.ID) }
+		out.AlsoDeleted = slices.DeleteFunc(replaced.shown, isKept)
 	}
 	if len(out.AlsoDeleted) > 0 {
 		out.note("the memories in also_deleted had been replaced by the forgotten ones, and are gone too. " +
