@@ -60,8 +60,8 @@ func (c *Client) Recall(
 	return call[wire.RecallResult](ctx, c, r)
 }
 
-// Forget deletes current facts together with their former versions. The facts that were waiting for a temporary one are
-// current again. If an id names a former version, Forget deletes only that version.
+// Forget deletes facts together with the former versions that they have replaced for good. Those that were waiting
+// are current again. With in.DryRun, nothing is deleted, and the result says what would be.
 func (c *Client) Forget(
 	ctx context.Context, coll string, in wire.ForgetInput, opts ...WriteOption,
 ) (*wire.ForgetResult, Meta, error) {

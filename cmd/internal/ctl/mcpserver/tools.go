@@ -122,7 +122,7 @@ func (m *memories) server(o Options) *mcp.Server {
 	addTool(s, m, &mcp.Tool{
 		Name: "forget",
 		Description: `Deletes memories for good, with their former versions. ` +
-			`Given the id of a former version, it deletes only that version. ` +
+			`Given the id of a former version that won't return, it deletes only that version. ` +
 			`Given the id of a result with "partial": true, it deletes all its passages, so read that first. ` +
 			`Use it when the user asks for it, or when a memory is wrong and nothing replaces it; ` +
 			`to correct one, use remember with replaces. ` +
