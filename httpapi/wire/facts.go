@@ -204,7 +204,7 @@ type ForgetResult struct {
 	// FormerVersionIDs is set only in a dry run. It has the ids of the newest 100 of those former versions.
 	FormerVersionIDs []string `json:"former_version_ids,omitempty"`
 	// Kept has the ids of former versions that weren't deleted, because they were waiting for a temporary fact, or
-	// remember didn't write their text. They are current again.
+	// remember didn't write them. They are current again.
 	Kept     []string `json:"kept,omitempty"`
 	NotFound []string `json:"not_found,omitempty"`
 	// Incomplete is set only in the response to a retry. The notes say which fields it lacks, or has only in part.
