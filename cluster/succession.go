@@ -14,19 +14,40 @@ import (
 	"github.com/snipdb/snipdb/cluster/admission"
 )
 
+// Succession starts an election as soon as a majority of the voters has lost the leader. On its own, hashicorp/raft
+// takes about twice as long as the leader's lease, even if the leader's process is gone: each follower checks its timer
+// only every one to two heartbeat timeouts, and refuses its vote until then. The technique here is a pre-vote of our
+// own, followed by the last step of a leadership transfer. Every voting follower runs these steps (look):
+//
+//  1. Detect. The leader counts as lost after a silence that is clearly longer than the recent gaps between its
+//     heartbeats (silenceLimit). If a Raft connection closes and the leader's port then refuses a new one, the process
+//     is gone, and the leader counts as lost at once.
+//  2. Publish. The follower waits until its log is stored, and records a candidacy: its last log position, and a
+//     handicap such as a low disk. Any further request from the leader withdraws the candidacy.
+//  3. Choose. The follower polls the other voters' candidacies. It is the successor if a majority has lost the leader
+//     of the same term, no other voter already stands, and its own candidacy is the best. The most recent log wins,
+//     then the lowest handicap, then the lowest id. A fenced node never stands.
+//  4. Announce. Unless all other voters have reported the loss, a better one may notice it at this very moment. So the
+//     successor marks its candidacy as standing, and polls once more. As in Dekker's algorithm, either it sees the
+//     other candidacy, or the other voter sees the announcement.
+//  5. Stand. The successor sends TimeoutNow to its own Raft. The voters treat the election as a leadership transfer,
+//     and so vote although their timers haven't expired. Meanwhile forwarder holds the clients' writes.
+//
+// Succession decides only when an election starts. Raft's rules still decide who wins, so a mistake here costs an
+// election, and never an entry. A follower that is cut off finds no majority in step 3, and can't depose a healthy
+// leader. A node stands at most once in a term. If that election fails, for example because two distant voters both
+// stood, the library's timers take over (succession_timers.go).
+//
+// Shorter timeouts in the library would be simpler. But they would shorten the leader's lease too, and so depose a
+// leader whose followers merely respond late, as they do with slow disks.
+
 // successionPoll is how often a follower that has lost its leader asks the other voters.
 const successionPoll = 25 * time.Millisecond
 
 // busyPause is how long a busy machine may pause a healthy leader, whatever the heartbeat timeout is.
 const busyPause = 500 * time.Millisecond
 
-// succession starts an election as soon as a majority of the voters has lost the leader. The library takes about twice
-// as long as the leader's lease, even if the leader's process is gone: each follower checks its timer only every one
-// to two heartbeat timeouts, and refuses its vote until then.
-//
-// The technique is a pre-vote of our own, followed by the last step of a leadership transfer. It changes only when an
-// election starts, so a mistake here costs an election and never an entry. A node stands at most once in a term. If
-// that election fails, the library's timers take over.
+// succession watches the leader on behalf of one follower.
 type succession struct {
 	o       Options
 	log     *slog.Logger
@@ -82,8 +103,7 @@ func (o Options) leastSilence() time.Duration {
 //
 // Distance, packet loss and a lack of CPU time lengthen the gaps between heartbeats, so the limit keeps the margin of
 // leastSilence over the longest gap that was measured. The lease is the upper bound, because a leader that hasn't
-// reached a majority for that long steps down anyway. Shortening the lease instead would depose a leader whose
-// followers merely respond late, as they do with slow disks.
+// reached a majority for that long steps down anyway.
 func (o Options) silenceLimit(longestGap time.Duration) time.Duration {
 	return min(max(o.leastSilence(), longestGap*5/3), o.leaderLease())
 }
@@ -135,9 +155,7 @@ func (s *succession) look(ctx context.Context) (pause time.Duration) {
 	standing := *own
 	standing.Stands = true
 	if !allLost {
-		// A better voter may notice the loss at this very moment. Announce first and ask again, as in Dekker's algorithm:
-		// then either this node sees that voter's candidacy, or that voter sees the announcement. If the two are too
-		// far apart to wait for each other's answers, both may stand, and a split vote is left to the library's timers.
+		// A better voter may notice the loss at this very moment, so announce first and ask again.
 		s.replica.silence.noteLoss(silence, &standing)
 		successor, _ = s.isSuccessor(ctx, leader, own)
 	}

@@ -13,7 +13,7 @@
 //
 //   - work.go: the loop that polls the state during one term.
 //   - scan.go: finds the snippets without a vector.
-//   - backlog.go: queues them by owner, and forms batches.
+//   - backlog.go: queues them by owner, and forms batches. Its first comment explains the whole path.
 //   - batch.go: embeds a batch, and proposes its vectors.
 //   - cache.go: reuses the vectors of equal inputs.
 //   - loans.go, helper.go: let the other nodes embed batches.
@@ -25,7 +25,7 @@
 //
 //   - model.go: builds the input from a snippet and its document's title, and makes one call.
 //   - endpoint.go: HTTP requests to a model server, and what its errors mean.
-//   - gate.go: the circuit breaker.
+//   - breaker.go: the circuit breaker.
 //   - local.go, baseline.go, unreadable.go: models in the process, which package bert runs.
 //
 // Keeping the vectors of different models apart:

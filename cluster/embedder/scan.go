@@ -20,8 +20,7 @@ const (
 )
 
 // scanCursor records how far a collection has been scanned for texts without a vector. New texts are scanned upwards
-// from the snippet number next, and older texts downwards from the number old. The scan runs ahead of the embedding,
-// because an owner's texts can only get their turn once they have been found.
+// from the snippet number next, and older texts downwards from the number old.
 type scanCursor struct {
 	next, old uint64
 	// first is the collection's NextSnippet at the first poll, and unfound an upper bound for the texts that are left to

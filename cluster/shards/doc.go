@@ -14,18 +14,9 @@
 //
 // # A new step in a slot's migration
 //
-// A migration goes through these stages:
-//
-//  1. migrator.startRebalance, in the default shard, copies the collections to a joining shard, and writes the slots'
-//     targets into the catalog (rebalance).
-//  2. catalogSyncer.assignOwnSlots tells each shard which slots leave and arrive (slotAssignment, and SetSlots in
-//     fsm/shard.go).
-//  3. migrator.migrate, in each source, scans the leaving slots. View.Moves (fsm/shard_migrate_scan.go) reads the
-//     steps, in one pass for each kind of data, and migrator.transfer runs each step.
-//  4. The source reports the end of its scan with a poll, and completeMigration gives the slots to their targets.
-//
-// Work that is done once before or after the scan belongs in migrator.migrate. It must be safe to repeat, because a new
-// leader starts again. Package fsm reads and applies a new kind of data. In this package:
+// migrate.go explains the stages of a migration. Work that is done once before or after the scan belongs in
+// migrator.migrate. It must be safe to repeat, because a new leader starts again. Package fsm reads and applies a new
+// kind of data, in a pass of its own (fsm/shard_migrate_scan.go). In this package:
 //
 //   - migrator.transfer must count the rows that the target had already. A recovered shard may serve again after the
 //     first steps without any (duplicatesGone), even if later passes still have duplicates to remove.

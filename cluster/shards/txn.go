@@ -18,23 +18,47 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A cross-shard transaction is a two-phase commit. The node that received the request is the coordinator, and stores
-// nothing. The decision is a commit record in the replicated state of one of the shards, the commit-record shard, so it
-// survives the coordinator. The other shards are the participants.
+// A cross-shard transaction is a two-phase commit with presumed abort. The node that received the request is the
+// coordinator, and stores nothing. The decision is a commit record in the replicated state of one of the shards, the
+// commit-record shard. The other shards are the participants. Each step is a command in a shard's log, which
+// fsm/shard_txn.go applies:
 //
-//  1. Prepare: each participant runs its part, rolls it back, and stores it with locks on its documents. If there are
-//     several participants, each then records where the others have prepared (linkParticipants).
-//  2. Commit: the commit-record shard applies its own part and stores the commit record, in one log entry. This is the
-//     commit point. That shard needs no prepare (the last-agent optimization).
-//  3. Finish: each participant applies or discards its prepared part, and releases the locks.
-//  4. Forget: the commit-record shard deletes the record.
+//  1. Prepare. Each participant runs its mutations, rolls them back, and stores them as a prepared part. The part locks
+//     the ids that it names, whether or not they exist, and the settings of their collections. A DeleteOwner locks the
+//     ids that it found, and also locks the owner against new documents. If there are several participants, each then
+//     records where the others have prepared (linkParticipants).
+//  2. Commit. The commit-record shard applies its own mutations and writes the commit record, in one log entry. This is
+//     the commit point, so that shard needs no Prepare (the last-agent optimization). Commit carries the participants'
+//     results, including refusals. Its result is therefore that of the whole batch, and is stored under the client's
+//     idempotency key.
+//  3. Finish. Each participant applies its part if Commit was applied, discards the part otherwise, and releases the
+//     locks. Finish may be repeated.
+//  4. Forget. Once all participants have finished, the commit-record shard deletes the record.
 //
-// The protocol is presumed abort: a transaction without a commit record is aborted. Anyone in doubt sends Resolve to
-// the commit-record shard. If there is no record, Resolve stores an abort record, which makes a late Commit fail. A
-// Prepare that meets a lock is refused instead of waiting, so there are no deadlocks.
+// Recovery. Anyone in doubt sends Resolve to the commit-record shard, which reports the commit record, or else writes
+// an abort record. That shard's log orders Resolve and Commit, and the first of the two decides. The coordinator sends
+// Resolve if the result of Commit was lost, or was replayed and so may belong to an earlier transaction. If the
+// coordinator itself fails, the shards' leaders resolve, finish and forget what it has left (txn_orphans.go).
 //
-// txn_orphans.go completes the transactions whose coordinator has failed. PROTOCOLS.md has the states and
-// transitions.
+// Invariants:
+//
+//   - X3: Finish is never refused; if it were, the process would exit. So a prepared part names all of its documents,
+//     its locks keep them and their collections' settings unchanged, and it runs with the work limits of an entry of
+//     its own.
+//   - X4: A prepared part may be committed already. Until Finish, a command that would read what the part has locked
+//     gets WRITE_CONFLICT. Commands never wait for a lock, so there are no deadlocks. Readers must wait (View.Locked),
+//     or check for a consistent cut.
+//   - X5: A transaction that Resolve has aborted never commits. The abort record refuses Commit. When that record is
+//     deleted, a watermark refuses every Commit that began before the abort.
+//
+// Consistent cuts. Each shard's state records its dependencies: the newest entry of each other shard that it depends
+// on. Commit depends on the Prepare entries, Finish on the commit record, and Forget on the Finish entries. A reader
+// reads a shard again if another shard depends on a later entry of it, or holds the commit record of a part that is
+// still prepared there (laggingShards). The reader thus sees each transaction in all shards or in none.
+//
+// In textbook two-phase commit, the coordinator logs the decision, and its failure blocks the participants until it
+// returns. A replicated commit record outlives any one node. The protocol can still block: while the commit-record
+// shard has no quorum, the transaction's documents stay locked.
 
 const (
 	// commandTimeout bounds a command that no client waits for, such as Finish or Forget. resolveOrphansLoop completes

@@ -13,15 +13,10 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// A text may move to another file, and what users have added must follow it (S3). Only Plan sees the whole folder, so
-// it tells each file where its texts may come from, and whether a later file may need those that it gives up. Such a
-// text is parked: a copy of its document waits under the name of a missing file, until its successor or the end of the
-// sync deletes it.
-
 // maxHandoverBytes bounds the paths in a Handover, which goes into a URL.
 const maxHandoverBytes = 1500
 
-// Handover is what one file may take from others.
+// Handover is what one file may take from others. plan.go explains how a sync uses it.
 type Handover struct {
 	// leaving has files whose documents are going to be deleted. This file takes their ids, and deletes each document
 	// together with writing its text, so that the text is never missing and never counts twice toward a quota.

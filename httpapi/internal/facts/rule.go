@@ -7,25 +7,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// The rule: a replaced document is a former version for as long as its successor exists, and replacing changes no
-// lifetime.
-//
-// So that a reader needn't follow a link, each link says when it ends. A version that outlives its successor "waits",
-// and its link has the successor's expiry. Any other version is "replaced for good". A write can make the links to its
-// document untrue, and settle corrects them, one generation of predecessors after the other:
-//
-//  1. A version takes the expiry of its successor. A version that waits skips a successor whose own successor lives at
-//     least as long. So a home always links to the trip that decides its return.
-//  2. The predecessors of a deleted version pass to its successor, or lose their link. But a fact that would then no
-//     longer be replaced for good is deleted too, so that forgetting an address doesn't bring the previous one back. A
-//     note is never deleted.
-//  3. A former version that is restored with a shorter lifetime revives nothing. What it no longer hides for good stays
-//     with its former successor.
-//  4. A link to a document that is missing, but wasn't deleted, holds as it is written. That document may be the next
-//     line of an import, or on its way to another owner. A write that closes a cycle cuts the other link.
-//
-// The rule looks only at the documents as they are now, and takes from a change only what they no longer show. So
-// settling a change late, or twice, does no harm.
+// This file applies the rule that ties the versions of a fact together. settle.go states and explains that rule.
 
 // maxCycle is the length of the longest cycle that is cut. Readers cope with longer ones, and a bound keeps each line
 // of an import from reading the rest of its history.
