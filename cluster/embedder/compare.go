@@ -347,7 +347,7 @@ func (e *Embedders) cosineOf(c *snippet.Collection, candidate *model, sample *em
 		return 0, errors.New("it is busy")
 	}
 	defer m.expressSlots.Release("", 1)
-	if err := m.batches.closed(); err != nil {
+	if err := m.batches.openError(); err != nil {
 		return 0, err
 	}
 	text := snippet.NumberedText{Title: sample.title, Content: sample.content}

@@ -54,7 +54,7 @@ type calls struct {
 	met    *metrics
 	// Queries have their own circuit breaker, because a server that is busy with a long batch answers them late but is
 	// not down. A single failure trips it, so a query reports one only if the server seems to be down.
-	batches, queries *gate
+	batches, queries *breaker
 	// health detects an outage of the model server from the outcomes of all calls.
 	health health
 	// queryQueue is where queries wait for their turn.
@@ -85,7 +85,7 @@ func newModel(name string, o Options, met *metrics) *model {
 	m := &model{Options: o, cache: map[string]snippet.Vector{}}
 	m.calls = &calls{
 		name: name, met: met,
-		batches: newGate(o.Concurrency), queries: newGate(0), bulkSlots: fair.NewSemaphore(slots),
+		batches: newBreaker(o.Concurrency), queries: newBreaker(0), bulkSlots: fair.NewSemaphore(slots),
 		client: newClient(o.Concurrency + 2), queryQueue: newQueryQueue(o),
 	}
 	m.maxTexts.Store(int64(o.Batch))
@@ -235,7 +235,7 @@ func (m *model) shortTitle(title string) string {
 	return title
 }
 
-// batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the gate is open.
+// batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the breaker is closed.
 func (m *model) batch(ctx context.Context, priority bert.Priority, texts []string) ([]snippet.Vector, error) {
 	vectors, err := m.call(ctx, priority, m.Timeout, texts)
 	switch {
@@ -250,7 +250,7 @@ func (m *model) batch(ctx context.Context, priority bert.Priority, texts []strin
 
 // probe embeds a harmless text, and reports whether the server works at all.
 func (m *model) probe(ctx context.Context) bool {
-	if m.batches.closed() != nil {
+	if m.batches.openError() != nil {
 		return false
 	}
 	_, err := m.batch(ctx, bert.Background, []string{probeText})
@@ -263,7 +263,7 @@ func (m *model) probe(ctx context.Context) bool {
 // probeAfterRefusal is probe for a refused batch of so many texts. Servers have no common way of stating their limit of
 // texts in a call, so it first sends as many harmless texts. If only their number is at fault, later calls have half.
 func (m *model) probeAfterRefusal(ctx context.Context, texts int) bool {
-	if texts == 1 || texts > m.batchSize() || m.batches.closed() != nil {
+	if texts == 1 || texts > m.batchSize() || m.batches.openError() != nil {
 		return m.probe(ctx)
 	}
 	_, err := m.batch(ctx, bert.Background, slices.Repeat([]string{probeText}, texts))

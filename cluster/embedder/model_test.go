@@ -61,20 +61,20 @@ func TestVectorsOfAnotherLengthAreExplained(t *testing.T) {
 func TestFewFailuresDoNotPauseParallelCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const parallel = 3
-		g := newGate(parallel)
+		b := newBreaker(parallel)
 		fail := &callError{text: "status 500"}
 		for range parallel {
-			g.failed(fail)
+			b.failed(fail)
 		}
-		if err := g.closed(); err != nil {
-			t.Errorf("%d failures closed the gate: %v", parallel, err)
+		if err := b.openError(); err != nil {
+			t.Errorf("%d failures opened the breaker: %v", parallel, err)
 		}
-		if g.failed(fail); g.closed() == nil {
-			t.Error("the gate stays open, though no call works")
+		if b.failed(fail); b.openError() == nil {
+			t.Error("the breaker stays closed, though no call works")
 		}
-		time.Sleep(time.Until(g.opens()))
-		if g.failed(fail); g.closed() != nil {
-			t.Error("after the pause, the first failure closes the gate, before any call had time to succeed")
+		time.Sleep(time.Until(b.openUntil()))
+		if b.failed(fail); b.openError() != nil {
+			t.Error("after the pause, the first failure opens the breaker, before any call had time to succeed")
 		}
 	})
 }

@@ -100,8 +100,8 @@ func (m *model) embedForClient(ctx context.Context, texts []string) (vectors []s
 		return nil, 0, errRequestDeadline
 	}
 	defer m.expressSlots.Release(owner, 1)
-	if err := m.batches.closed(); err != nil {
-		return nil, 0, pausedError(err, time.Until(m.batches.opens()))
+	if err := m.batches.openError(); err != nil {
+		return nil, 0, pausedError(err, time.Until(m.batches.openUntil()))
 	}
 	vectors, err = m.batchForClient(ctx, texts)
 	if err != nil {

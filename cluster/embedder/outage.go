@@ -108,7 +108,7 @@ func (m *model) recordHealth(ctx context.Context, began time.Time, texts []strin
 	callerLeft := err != nil && ctx.Err() != nil
 	if err == nil && m.health.outage() != nil {
 		// The outage is over, so searches no longer fall back on words. The circuit breaker must not reject them.
-		m.queries.open()
+		m.queries.close()
 	}
 	if !blamesTexts && !callerLeft {
 		m.health.record(began, err)

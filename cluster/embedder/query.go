@@ -92,7 +92,7 @@ func (e *Embedders) queueQuery(
 	defer cancel()
 	began := time.Now()
 	err := m.queryQueue.Do(ctx, callqueue.Size{Slots: 1, Work: 1}, func() (err error) {
-		if err := m.queries.closed(); err != nil {
+		if err := m.queries.openError(); err != nil {
 			return err
 		}
 		v, err = e.callForQuery(ctx, m, text, embed)

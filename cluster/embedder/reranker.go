@@ -37,8 +37,8 @@ type RerankerOptions struct {
 type RemoteReranker struct {
 	endpoint endpoint
 	model    string
-	// gate keeps searches from waiting for a server that has just failed.
-	gate *gate
+	// breaker keeps searches from waiting for a server that has just failed.
+	breaker *breaker
 	// queue measures work in bytes.
 	queue *callqueue.Queue
 	// tei is set once the server has asked for TEI's form. A request can't have the fields of both forms, because
@@ -51,7 +51,8 @@ type RemoteReranker struct {
 func NewRemoteReranker(o RerankerOptions) *RemoteReranker {
 	const idleConnections = 16
 	return &RemoteReranker{
-		endpoint: endpoint{newClient(idleConnections), o.URL, o.Key, o.KeyHeader}, model: o.Model, gate: newGate(2),
+		endpoint: endpoint{newClient(idleConnections), o.URL, o.Key, o.KeyHeader}, model: o.Model,
+		breaker: newBreaker(2),
 		queue: callqueue.New(callqueue.Options{
 			Slots: 4, MinSlots: 1, TargetLatency: 2 * time.Second, UnitTime: 10 * time.Microsecond,
 		}),
@@ -82,7 +83,7 @@ type rerankResult struct {
 // Score returns a logit for each text. Calls wait for their turn, fairly among the owners of their contexts, and
 // one that can't finish before its deadline isn't begun. The errors are meant to be shown to clients.
 func (r *RemoteReranker) Score(ctx context.Context, query string, texts []string) (scores []float32, err error) {
-	if err := r.gate.closed(); err != nil {
+	if err := r.breaker.openError(); err != nil {
 		return nil, err
 	}
 	work := rerankOverhead
@@ -149,15 +150,15 @@ func (r *RemoteReranker) call(ctx context.Context, query string, texts []string,
 
 // post sends a request, and reports the outcome to the circuit breaker.
 func (r *RemoteReranker) post(ctx context.Context, in any, limit int) ([]byte, error) {
-	if err := r.gate.closed(); err != nil {
+	if err := r.breaker.openError(); err != nil {
 		return nil, err // the circuit breaker tripped while the call waited
 	}
 	content, err := r.endpoint.post(ctx, rerankTimeout, in, limit)
 	switch {
 	case err == nil:
-		r.gate.succeeded()
+		r.breaker.succeeded()
 	case ctx.Err() == nil && !isRefused(err): // a search with a short deadline says nothing about the server
-		r.gate.failed(err)
+		r.breaker.failed(err)
 	}
 	return content, err
 }

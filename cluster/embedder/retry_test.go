@@ -552,7 +552,7 @@ func TestNoServerStopsAnEmbedderForOverAMinute(t *testing.T) {
 
 				time.Sleep(time.Minute + time.Second)
 				_, queryErr = e.Query(t.Context(), c, "a query")
-				rerankErr = reranker.gate.closed()
+				rerankErr = reranker.breaker.openError()
 				probes := failure.beginProbing()
 				if n.embedded(0) != 1 || queryErr != nil || rerankErr != nil || !probes {
 					t.Errorf("a minute after %d with %s: %d vectors, query: %v, reranker: %v, probes: %v",
