@@ -17,44 +17,45 @@ import (
 
 var errBeingReplaced = fmt.Errorf("%w, which are being replaced", contract.ErrOtherModel)
 
-// errSwitched makes a search start over with a linearizable read. It means that the collection may have switched to a
-// new model during the search, or that one of the nodes hasn't applied the switch yet.
-var errSwitched = errors.New("the collection has switched to another model")
-
-// findDespiteModelChange wraps findFirstStage with all that a change of the collection's model requires, and adds the
-// warnings about the search's vector. If the search has met the vectors of another model, it returns errSwitched,
-// provided that mayRepeat is set and a second attempt may help. Otherwise it searches only the text.
-func (s *Searcher) findDespiteModelChange(ctx context.Context, p prepared, mayRepeat bool) (Result, error) {
-	embedded := p.embedded() // falling back on words removes the vector
-	result, err := s.findFirstStage(ctx, p)
-	if embedded {
-		err = s.confirmModel(ctx, p.coll, err)
-	}
-	switch {
-	case !errors.Is(err, contract.ErrOtherModel):
-	case mayRepeat && maySwitch(p.coll):
-		return Result{}, errSwitched
-	case embedded:
-		p.warning, err = fallBackOnWords(p.coll, p.query, err)
-		if err == nil {
-			result, err = s.findFirstStage(ctx, p)
+// findWithOneModel prepares a valid search, and finds its page. If the search meets the vectors of another model, the
+// collection may just have switched models, or a node may not have applied the switch yet. So the search starts over
+// once, in a linearizable state. If that can't help, or hasn't, only the text is searched.
+func (s *Searcher) findWithOneModel(ctx context.Context, r Request, q *snippet.Search) (prepared, Result, error) {
+	asked := *q
+	p, err := s.prepare(ctx, r, q)
+	for isFirst := true; err == nil; isFirst = false {
+		var result Result
+		result, err = s.findPage(ctx, p)
+		if p.embedded() {
+			err = s.confirmModel(ctx, p.coll, err)
+		}
+		switch isOtherModel := errors.Is(err, contract.ErrOtherModel); {
+		case isOtherModel && isFirst && maySwitch(p.coll):
+			*q = asked
+			r.Consistency = contract.Consistency{Level: contract.Linearizable}
+			p, err = s.prepare(ctx, r, q)
+		case isOtherModel && p.embedded(): // this removes the vector, so the next search is the last
+			p.warning, err = fallBackOnWords(p.coll, q, err)
+		default:
+			return p, result, withNewDimension(err, p.coll)
 		}
 	}
-	if err != nil || result.Found == nil {
-		return result, withNewDimension(err, p.coll)
-	}
+	return p, Result{}, err
+}
+
+// warnAboutVector adds the warnings about a search's vector, or about its lack of one.
+func (s *Searcher) warnAboutVector(ctx context.Context, p prepared, found *snippet.SearchResult) {
 	if p.query.Mode == snippet.ByText {
-		result.Found.Warn(wire.WarningWordsOnly, p.warning)
+		found.Warn(wire.WarningWordsOnly, p.warning)
 	} else { // the collection has no words to fall back on: see searchWordsInstead
-		result.Found.Warn(wire.WarningUnreadableText, p.warning)
+		found.Warn(wire.WarningUnreadableText, p.warning)
 	}
 	if p.ownVector {
-		result.Found.Warn(wire.WarningModelChanging, generationWarning(p.coll, p.query.Vector))
+		found.Warn(wire.WarningModelChanging, generationWarning(p.coll, p.query.Vector))
 	}
-	if embedded {
-		result.Found.Warn(wire.WarningModelMismatch, s.Embedders.Warning(ctx, p.coll))
+	if p.wasEmbedded {
+		found.Warn(wire.WarningModelMismatch, s.Embedders.Warning(ctx, p.coll))
 	}
-	return result, nil
 }
 
 // maySwitch reports whether a search that has met another model's vectors is worth repeating, because a second attempt

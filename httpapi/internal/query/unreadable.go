@@ -1,7 +1,6 @@
 package query
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -30,43 +29,26 @@ func searchWordsInstead(coll *snippet.Collection, q *snippet.Search) (warning st
 	return "only the text was searched: " + cause
 }
 
-// findReadable is find for a search whose vector the collection's model has made. It leaves out the hits that the model
-// can't read and that only their vectors have found. Older releases stored the model's output for such a text, which
-// for some models is near every query.
-//
-// Storage knows no vocabulary, so the hits are filtered here. They are read from the first one on, so that pages fit
-// together.
-func (s *Searcher) findReadable(
-	ctx context.Context, r Request, coll *snippet.Collection, q *snippet.Search,
-) (Result, error) {
-	isSpurious := func(h snippet.Hit) bool {
+// dropsUnreadable reports whether the collection's model has made the search's vector, and can read the query.
+// Otherwise the search carries a warning.
+func (p prepared) dropsUnreadable() bool { return p.embedded() && p.warning == "" }
+
+// dropUnreadable removes the hits that the model can't read and that only their vectors have found. Older releases
+// stored the model's output for such a text, which for some models is near every query. Storage knows no vocabulary, so
+// it can't leave these hits out itself.
+func (s *Searcher) dropUnreadable(p prepared, found *snippet.SearchResult) {
+	if !p.dropsUnreadable() {
+		return
+	}
+	before := len(found.Hits)
+	found.Hits = slices.DeleteFunc(found.Hits, func(h snippet.Hit) bool {
 		onlyByVector := h.TextScore == nil
 		suspect := h.Relevance != nil && *h.Relevance >= suspectRelevance
-		return onlyByVector && suspect && !s.Embedders.CanRead(coll.Embedder, textOf(&h, ""))
-	}
-	end := q.Offset + q.Limit
-	deeper := *q
-	deeper.Offset = 0
-	deeper.Limit = end
-	for {
-		result, err := s.find(ctx, r, &deeper)
-		if err != nil || result.Found == nil {
-			return result, err
-		}
-		found := len(result.Found.Hits)
-		hits := slices.DeleteFunc(result.Found.Hits, isSpurious)
-		mayFindMore := found == deeper.Limit && found < snippet.MaxHits
-		if len(hits) < end && mayFindMore {
-			// Too few are left to fill the page, so the search is repeated with a higher limit.
-			deeper.Limit = min(4*deeper.Limit, snippet.MaxHits)
-			continue
-		}
-		if len(hits) < found {
-			result.Found.Warn(wire.WarningUnreadableText,
-				"texts that are mostly unknown tokens for the model were left out, because their vectors are near "+
-					"any query; to replace these: POST …/reembed, or snipctl collection reembed")
-		}
-		result.Found.Hits = hits[min(q.Offset, len(hits)):min(end, len(hits))]
-		return result, nil
+		return onlyByVector && suspect && !s.Embedders.CanRead(p.coll.Embedder, textOf(&h, ""))
+	})
+	if len(found.Hits) < before {
+		found.Warn(wire.WarningUnreadableText,
+			"texts that are mostly unknown tokens for the model were left out, because their vectors are near "+
+				"any query; to replace these: POST …/reembed, or snipctl collection reembed")
 	}
 }
