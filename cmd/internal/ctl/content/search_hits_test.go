@@ -141,3 +141,18 @@ func TestHitsWithoutColors(t *testing.T) {
 		}
 	}
 }
+
+// A snippet may be any text, and CommonMark would drop characters from each of these.
+func TestFormulasAndPathsAreNotMarkup(t *testing.T) {
+	for _, text := range []string{
+		"2**3 + 4**5", "2*3*4", "__init__.py", "**/node_modules/**", "handlers[0](event)", "table[i][j](x)", "f[0]()",
+		`\\host\share\.git`, "List<T> x",
+	} {
+		if got := inlineText(text); got != text {
+			t.Errorf("%q is shown as %q", text, got)
+		}
+	}
+	if got, want := inlineText("[a](b)![c](d) ([e](f)), **g**"), "ac (e), g"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -33,10 +33,11 @@ var (
 	fenceLine      = regexp.MustCompile("^\\s*(`{3,}|~{3,})[^`]*$")
 	listMarker     = regexp.MustCompile(`^([-*+]|\d{1,9}[.)]) `)
 	tableDelimiter = regexp.MustCompile(`^\|( *:?-+:? *\|)+$`)
-	// inlineMarkup matches code, a link or picture, bold text and an escaped character. Its groups have their texts.
-	// Single stars and underscores stay: they are easy to read, and often aren't markup.
+	// inlineMarkup matches code, a link or picture, bold text, an escaped character, and a call such as f[0](x), which
+	// only looks like a link. Its groups contain the texts to show. Single stars and underscores stay: they are easy to
+	// read, and often aren't markup. A CommonMark parser won't do, because it turns 2**3 + 4**5 into 23 + 45.
 	inlineMarkup = regexp.MustCompile("``(.+?)``|`([^`]+)`|" + `!?\[([^\[\]]+)\]\([^\s()]+\)|` +
-		`\B\*\*([^\s*](?:[^*]*[^\s*])?)\*\*\B|\\([*_#|<>\[\]` + "`])")
+		`\B\*\*((?:[^\s*][^*]*)?[^\s*/])\*\*\B|\\([*_#|<>\[\]` + "`])|" + `([[:alnum:])](?:\[[^\[\]]*\])+\()`)
 )
 
 // readSnippet reads a snippet of a document with the given metadata field "format". line is where it begins in its
@@ -127,6 +128,6 @@ func readProse(lines []string, plain, markdownFile bool) (prose []textLine, rest
 func inlineText(text string) string {
 	return inlineMarkup.ReplaceAllStringFunc(text, func(markup string) string {
 		m := inlineMarkup.FindStringSubmatch(markup)
-		return m[1] + m[2] + inlineText(m[3]+m[4]) + m[5]
+		return m[1] + m[2] + inlineText(m[3]+m[4]) + m[5] + m[6]
 	})
 }
