@@ -55,8 +55,7 @@ func (d *disks) set(bytes uint64, ids ...string) {
 }
 
 func reasonOf(err error) contract.OverloadReason {
-	var e *contract.OverloadError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*contract.OverloadError](err); ok {
 		return e.Reason
 	}
 	return ""

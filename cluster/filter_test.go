@@ -137,14 +137,12 @@ func TestRaftIgnoresTheSnapshotWhenItChecksThePreviousEntry(t *testing.T) {
 		must(t, err)
 		ask := func(prev uint64) bool {
 			request := &raft.AppendEntriesRequest{
-				RPCHeader: raft.RPCHeader{
-					ProtocolVersion: raft.ProtocolVersionMax,
-					ID:              []byte("l"),
-					Addr:            []byte(leader.LocalAddr()),
-				},
-				Term:         3,
-				PrevLogEntry: prev,
-				Entries:      []*raft.Log{{Index: 164, Term: term, Type: raft.LogNoop}},
+				ProtocolVersion: raft.ProtocolVersionMax,
+				ID:              []byte("l"),
+				Addr:            []byte(leader.LocalAddr()),
+				Term:            3,
+				PrevLogEntry:    prev,
+				Entries:         []*raft.Log{{Index: 164, Term: term, Type: raft.LogNoop}},
 			}
 			if prev > 0 {
 				request.PrevLogTerm = 2

@@ -232,11 +232,11 @@ func (b *inbox) timeoutNow(ctx context.Context, id, addr string) {
 
 // timeoutNowRequest returns a request that makes its receiver start an election at once. id and addr name the sender.
 func timeoutNowRequest(id, addr string) *raft.TimeoutNowRequest {
-	return &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{
+	return &raft.TimeoutNowRequest{
 		ProtocolVersion: raft.ProtocolVersionMax,
 		ID:              []byte(id),
 		Addr:            []byte(addr),
-	}}
+	}
 }
 
 // namedCommit is a commit index that the leader of a term has named.

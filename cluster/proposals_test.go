@@ -256,8 +256,7 @@ func TestAWriteGivenUpAfterItWasProposedIsUnknown(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 	defer cancel()
 	_, err := n.Propose(ctx, put("d", "x"))
-	var unknown *contract.OutcomeUnknownError
-	if !errors.As(err, &unknown) {
+	if _, ok := errors.AsType[*contract.OutcomeUnknownError](err); !ok {
 		t.Fatalf("got %v", err)
 	}
 	release()

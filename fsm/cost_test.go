@@ -461,7 +461,7 @@ func liveHeap() int64 {
 // plus what the commit announces for its further copies, some of which are RocksDB's. Afterwards it is the heap with
 // the results and the inverted texts, plus the memtables.
 func (m *machine) held(commands []*command.Command) (peak int64, results []*command.Result) {
-	m.search(&searchFor{Search: snippet.Search{Text: "x"}}) // after a search, a commit inverts its texts at once
+	m.search(&searchFor{Text: "x"}) // after a search, a commit inverts its texts at once
 	must(m.tb, m.store.Flush())
 	entry := entryOf(m.tb, commands...)
 	runtime.GC() // with the collection in liveHeap, this empties the pools

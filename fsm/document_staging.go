@@ -178,7 +178,7 @@ func (c *change) checkTextBytes(d *snippet.Document, textBytes uint64) error {
 			return err
 		}
 	}
-	g := &growth{usageKey: usageKey{collection: c.name, id: c.coll.ID, owner: d.Owner}}
+	g := &growth{collection: c.name, id: c.coll.ID, owner: d.Owner}
 	if _, _, prepared := c.sys.shard.reservedUsage(g); prepared != nil {
 		return nil // a cross-shard transaction may make room
 	}

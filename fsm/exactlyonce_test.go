@@ -44,7 +44,7 @@ func TestRepeatedCommandGetsTheFirstAnswer(t *testing.T) {
 			return mutation(patchSnip(&command.PatchSnippet{Id: "base", Vector: vector(2)}))
 		}},
 		{"a patch with the empty text", func() *command.Command {
-			return mutation(patchSnip(&command.PatchSnippet{Id: "base", Content: proto.String("")}))
+			return mutation(patchSnip(&command.PatchSnippet{Id: "base", Content: new("")}))
 		}},
 		{"a deletion", func() *command.Command { return mutation(deleteDoc("base")) }},
 		{"a deletion by owner", func() *command.Command { return mutation(deleteOwner("o")) }},

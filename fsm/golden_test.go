@@ -34,12 +34,12 @@ func goldenEntries() [][]*command.Command {
 		{mutation(meta), mutation(putDoc("m")), mutation(putDoc("wrong", embedded("x", 3)))},
 		{at(t0-5, mutation(patchDoc("m", "New", `{"b":{"c":null,"d":"<&>"},"e":[1.50,"ü"]}`)))},
 		{at(t0+3, keyed("k2", "r2", mutation(putSnip("d", 2, text("c"))))), at(t0+3, keyed("k3", "r3", mutation(when(ifAbsent, putDoc("m")))))},
-		{mutation(patchSnip(&command.PatchSnippet{Id: "d", Index: 0, Content: proto.String("A")})), mutation(embed("m", 2, 0))},
+		{mutation(patchSnip(&command.PatchSnippet{Id: "d", Index: 0, Content: new("A")})), mutation(embed("m", 2, 0))},
 		{mutation(embed("d", 2, 0, 2))},
 		{mutation(deleteSnip("d", 1))},
 		{keyed("k4", "r4", batchOf(putDoc("x"), in("n", putDoc("y")), deleteDoc("x")))},
 		{keyed("k5", "r5", batchOf(putDoc("x"), deleteDoc("nothing")))},
-		{mutation(in("n", putColl(&command.PutCollection{Dimension: proto.Uint32(8), Metric: proto.String("dot"), Analyzer: proto.String("english"), Reindex: true})))},
+		{mutation(in("n", putColl(&command.PutCollection{Dimension: proto.Uint32(8), Metric: new("dot"), Analyzer: new("english"), Reindex: true})))},
 		{mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(8)}))},
 		{mutation(when(ifRevision(99), deleteDoc("m"))), mutation(ownedDoc("d", "other"))},
 		{mutation(deleteOwner("o"))},
@@ -67,7 +67,7 @@ func newEntries() [][]*command.Command {
 	forever := patchDoc("e", "", `{"a":1}`)
 	forever.GetPatchDocument().ExpiresMs = proto.Int64(0)
 	again := patchDoc("e", "T", "")
-	again.GetPatchDocument().ExpiresMs = proto.Int64(t0 + 2000)
+	again.GetPatchDocument().ExpiresMs = new(t0 + 2000)
 	optional := deleteDoc("nothing")
 	optional.GetDeleteDocument().MissingOk = true
 	return [][]*command.Command{
@@ -90,26 +90,26 @@ func newEntries() [][]*command.Command {
 func settingEntries() [][]*command.Command {
 	return [][]*command.Command{
 		{setLevel(3)},
-		{keyed("k1", "r1", mutation(putColl(&command.PutCollection{Approximate: proto.Bool(true)})))},
+		{keyed("k1", "r1", mutation(putColl(&command.PutCollection{Approximate: new(true)})))},
 		{keyed("k2", "r2", mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(2)})))},
-		{keyed("k3", "r3", mutation(putColl(&command.PutCollection{Approximate: proto.Bool(false)})))},
-		{keyed("k1", "r1", mutation(putColl(&command.PutCollection{Approximate: proto.Bool(true)})))},
+		{keyed("k3", "r3", mutation(putColl(&command.PutCollection{Approximate: new(false)})))},
+		{keyed("k1", "r1", mutation(putColl(&command.PutCollection{Approximate: new(true)})))},
 	}
 }
 
 // level6Entries is a small log with what came with format level 6.
 func level6Entries() [][]*command.Command {
-	settings := &command.PutCollection{Alpha: proto.Float64(0.3), Rerank: proto.Bool(true)}
+	settings := &command.PutCollection{Alpha: new(0.3), Rerank: new(true)}
 	return [][]*command.Command{
 		{setLevel(6)},
 		{keyed("k1", "r1", mutation(putColl(settings)))},
 		{keyed("k2", "r2", mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(2)})))},
-		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(1.5)}))},
-		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(0), Rerank: proto.Bool(false)}))},
+		{mutation(putColl(&command.PutCollection{Alpha: new(1.5)}))},
+		{mutation(putColl(&command.PutCollection{Alpha: proto.Float64(0), Rerank: new(false)}))},
 		{batchOf(in("feed", ownedDoc("d", "o")), in("feed", deleteDoc("d"))), removeTombstones(1), removeTombstones(99)},
 		{keyed("k1", "r1", mutation(putColl(settings)))},
-		{keyed("i1", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)}))))},
-		{keyed("i2", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: proto.Bool(false)}))))},
+		{keyed("i1", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: new(true)}))))},
+		{keyed("i2", "r", mutation(in("own", putColl(&command.PutCollection{IdsPerOwner: new(false)}))))},
 		{keyed("i3", "r", mutation(in("own", ownedDoc("d", "o1"))))},
 		{keyed("i3", "r", mutation(in("own", ownedDoc("d\x01agent\x01o1", "o1"))))},
 		{keyed("i4", "r", mutation(in("own", ownedDoc("d\x01agent\x01o1", "o2"))))},

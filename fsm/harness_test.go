@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
 	"google.golang.org/protobuf/encoding/prototext"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/fsm/snapshot"
@@ -429,7 +428,7 @@ func ownedDoc(id, owner string, snippets ...*command.SnippetInput) *command.Muta
 func patchDoc(id, title, metadata string) *command.Mutation {
 	p := &command.PatchDocument{Id: id}
 	if title != "" {
-		p.Title = proto.String(title)
+		p.Title = new(title)
 	}
 	if metadata != "" {
 		p.MetadataPatch = []byte(metadata)

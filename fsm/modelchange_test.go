@@ -54,7 +54,7 @@ func (m *machine) dimensions() (all []int) {
 }
 
 func (m *machine) hitsOf(dimension int) int {
-	found, _ := m.search(&searchFor{Search: snippet.Search{Vector: vector(dimension), Limit: 100}})
+	found, _ := m.search(&searchFor{Vector: vector(dimension), Limit: 100})
 	return len(found.Hits)
 }
 

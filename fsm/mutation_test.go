@@ -73,7 +73,7 @@ func noHash(s *command.SnippetInput) *command.SnippetInput {
 // TestMutations tries every mutation and every reason for a refusal. Each step is one log
 // entry, so the first has index and revision 1.
 func TestMutations(t *testing.T) {
-	dim := func(d uint32) *command.PutCollection { return &command.PutCollection{Dimension: proto.Uint32(d)} }
+	dim := func(d uint32) *command.PutCollection { return &command.PutCollection{Dimension: new(d)} }
 	reindex := func(analyzer string) *command.PutCollection {
 		return &command.PutCollection{Analyzer: &analyzer, Reindex: true}
 	}
@@ -151,14 +151,14 @@ func TestMutations(t *testing.T) {
 			{withMetric("", putSnip("d", 0, embedded("a", 2))), metricConflict, ""},
 			{withMetric("dot", patchSnip(&command.PatchSnippet{Id: "d", Vector: vector(2)})), metricConflict, ""},
 			{withMetric("dot", embed("d", 2, 0)), metricConflict, ""},
-			{putColl(&command.PutCollection{Metric: proto.String("dot")}), updated, ""},
+			{putColl(&command.PutCollection{Metric: new("dot")}), updated, ""},
 			{withMetric("dot", embed("d", 2, 0)), updated, ""},
 		}},
 		{"invalid vectors and hashes", []step{
 			{putDoc("d", &command.SnippetInput{ContentHash: make([]byte, 32), Vector: []byte{1, 2, 3}}), invalidOutcome, "3 bytes"},
 			{putDoc("d", noHash(text("a"))), invalidOutcome, "32 bytes"},
 			{putDoc("d", text("a")), created, ""},
-			{patchSnip(&command.PatchSnippet{Id: "d", Content: proto.String("x"), ContentHash: []byte("short")}), invalidOutcome, "hash"},
+			{patchSnip(&command.PatchSnippet{Id: "d", Content: new("x"), ContentHash: []byte("short")}), invalidOutcome, "hash"},
 			{putSnip("d", 0, noHash(text("a"))), invalidOutcome, "32 bytes"},
 			{putSnip("d", 0, &command.SnippetInput{ContentHash: make([]byte, 32), Model: "\x00"}), invalidOutcome, "model"},
 			{putDoc("e", &command.SnippetInput{ContentHash: make([]byte, 32), Vector: make([]byte, 4*(snippet.MaxDimension+1))}), invalidOutcome, "dimension"},
@@ -169,9 +169,9 @@ func TestMutations(t *testing.T) {
 			{putSnip("d", 0, text("a")), created, ""},
 			{putSnip("d", 1, text("b")), created, ""},
 			{putSnip("d", 0, text("A")), updated, ""},
-			{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Content: proto.String("B")}), updated, ""},
+			{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Content: new("B")}), updated, ""},
 			{patchSnip(&command.PatchSnippet{Id: "d", Index: 2}), snippetNotFound, "none at 2"},
-			{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Model: proto.String("m")}), invalidOutcome, "no embedding"},
+			{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Model: new("m")}), invalidOutcome, "no embedding"},
 			{deleteSnip("d", 2), snippetNotFound, ""},
 			{deleteSnip("d", 0), deleted, ""},
 			{deleteSnip("d", 0), deleted, ""},
@@ -206,32 +206,32 @@ func TestMutations(t *testing.T) {
 			{when(ifAbsent, putColl(dim(3))), alreadyExists, ""},
 			{when(ifRevision(9), putColl(dim(3))), revisionMismatch, ""},
 			{when(ifRevision(1), putColl(dim(2))), updated, ""}, // 4
-			{putColl(&command.PutCollection{Metric: proto.String("angle")}), invalidOutcome, "metric"},
-			{putColl(&command.PutCollection{Analyzer: proto.String("klingon")}), invalidOutcome, "analyzer"},
+			{putColl(&command.PutCollection{Metric: new("angle")}), invalidOutcome, "metric"},
+			{putColl(&command.PutCollection{Analyzer: new("klingon")}), invalidOutcome, "analyzer"},
 			{putColl(dim(snippet.MaxDimension + 1)), invalidOutcome, "dimension"},
 			{putDoc("d", embedded("a", 2)), created, ""},
 			{putColl(dim(3)), collectionConflict, "1 vectors"},
 			{putColl(dim(0)), collectionConflict, ""},
-			{putColl(&command.PutCollection{Metric: proto.String("dot")}), collectionConflict, ""},
+			{putColl(&command.PutCollection{Metric: new("dot")}), collectionConflict, ""},
 			{putColl(dim(2)), updated, ""}, // no change
-			{putColl(&command.PutCollection{Analyzer: proto.String("english")}), collectionConflict, "reindex"},
+			{putColl(&command.PutCollection{Analyzer: new("english")}), collectionConflict, "reindex"},
 			{putDoc("d", text("b")), updated, ""}, // removes the vector
-			{putColl(&command.PutCollection{Dimension: proto.Uint32(0), Metric: proto.String("dot")}), updated, ""},
+			{putColl(&command.PutCollection{Dimension: proto.Uint32(0), Metric: new("dot")}), updated, ""},
 			{when(ifRevision(1), deleteColl()), revisionMismatch, "revision 15"},
 			{when(ifRevision(15), deleteColl()), deleted, ""},
 			{when(ifPresent, putColl(dim(2))), revisionMismatch, ""},
 		}},
 		{"analyzers", []step{
 			{putColl(reindex("english")), collectionNotFound, ""},
-			{putColl(&command.PutCollection{Analyzer: proto.String("cjk")}), created, ""},
-			{putColl(&command.PutCollection{Analyzer: proto.String("german")}), updated, ""}, // nothing is indexed yet
+			{putColl(&command.PutCollection{Analyzer: new("cjk")}), created, ""},
+			{putColl(&command.PutCollection{Analyzer: new("german")}), updated, ""}, // nothing is indexed yet
 			{putDoc("d", text("a")), created, ""},
-			{putColl(&command.PutCollection{Analyzer: proto.String("english")}), collectionConflict, "1 documents"},
-			{putColl(&command.PutCollection{Analyzer: proto.String("german")}), updated, ""}, // no change
+			{putColl(&command.PutCollection{Analyzer: new("english")}), collectionConflict, "1 documents"},
+			{putColl(&command.PutCollection{Analyzer: new("german")}), updated, ""}, // no change
 			{putColl(reindex("klingon")), invalidOutcome, "analyzer"},
 			{putColl(reindex("english")), updated, ""},
 			{deleteDoc("d"), deleted, ""},
-			{putColl(&command.PutCollection{Analyzer: proto.String("none")}), updated, ""},
+			{putColl(&command.PutCollection{Analyzer: new("none")}), updated, ""},
 		}},
 		{"deletion by owner", []step{
 			{ownedDoc("d1", "o1", embedded("a", 2)), created, ""},
@@ -315,11 +315,11 @@ func TestChangedContentLosesItsEmbedding(t *testing.T) {
 		{putSnip("d", 0, text("a")), "a:m@1 b:m@2 C:e@3"},
 		{putSnip("d", 0, text("A")), "A:-@5 b:m@2 C:e@3"},
 		{putSnip("d", 0, embedded("A", 2)), "A:m@6 b:m@2 C:e@3"},
-		{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Content: proto.String("B")}), "A:m@6 B:-@7 C:e@3"},
-		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Content: proto.String("C")}), "A:m@6 B:-@7 C:e@3"},
-		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Model: proto.String("n")}), "A:m@6 B:-@7 C:n@9"},
+		{patchSnip(&command.PatchSnippet{Id: "d", Index: 1, Content: new("B")}), "A:m@6 B:-@7 C:e@3"},
+		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Content: new("C")}), "A:m@6 B:-@7 C:e@3"},
+		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Model: new("n")}), "A:m@6 B:-@7 C:n@9"},
 		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Vector: vector(2)}), "A:m@6 B:-@7 C:n@10"},
-		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Content: proto.String("D"), Vector: vector(2), Model: proto.String("o")}), "A:m@6 B:-@7 D:o@11"},
+		{patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Content: new("D"), Vector: vector(2), Model: new("o")}), "A:m@6 B:-@7 D:o@11"},
 		{deleteSnip("d", 0), "B:-@12 D:o@12"},
 		{deleteSnip("d", 1), "B:-@12"},
 		{putDoc("d", embedded("x", 2), embedded("y", 2)), "x:m@14 y:m@14"},
@@ -395,7 +395,7 @@ func TestCountersAndResults(t *testing.T) {
 		r.GetDocument().GetSnippetCount() != 3 {
 		t.Errorf("result %s", show(r))
 	}
-	r = m.must(patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Vector: vector(2), Model: proto.String("q")}))
+	r = m.must(patchSnip(&command.PatchSnippet{Id: "d", Index: 2, Vector: vector(2), Model: new("q")}))
 	if s := r.GetSnippet(); s.GetContent() != "new" || !s.GetEmbedded() || s.GetModel() != "q" ||
 		s.GetRevision() != 5 {
 		t.Errorf("result %s", show(r))

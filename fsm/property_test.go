@@ -106,7 +106,7 @@ func genMutation(t *rapid.T, last uint64) *command.Mutation {
 		p.Metadata = pick(t, "metadata", [][]byte{nil, []byte(`{"a":1}`), []byte(`{"a":"x","b":true}`)})
 		p.Metric = genMetric(t)
 		if rapid.Bool().Draw(t, "created elsewhere") {
-			p.CreatedMs = proto.Int64(t0 - int64(between(t, "created", 0, 3)))
+			p.CreatedMs = new(t0 - int64(between(t, "created", 0, 3)))
 		}
 		p.ExpiresMs = genExpiry(t)
 		if o := pick(t, "owner", []string{"", "", "o1", "o2"}); o != "" {
@@ -115,7 +115,7 @@ func genMutation(t *rapid.T, last uint64) *command.Mutation {
 	case "patch":
 		m = patchDoc(id, pick(t, "title", []string{"", "U"}), pick(t, "patch", []string{"", `{"a":null}`, `{"c":[1]}`}))
 		if rapid.Bool().Draw(t, "with expiry") {
-			m.GetPatchDocument().ExpiresMs = proto.Int64(genExpiry(t))
+			m.GetPatchDocument().ExpiresMs = new(genExpiry(t))
 		}
 	case "delete":
 		m = deleteDoc(id)
@@ -131,10 +131,10 @@ func genMutation(t *rapid.T, last uint64) *command.Mutation {
 	case "patchsnip":
 		p := &command.PatchSnippet{Id: id, Index: index, Vector: genVector(t)}
 		if rapid.Bool().Draw(t, "with content") {
-			p.Content = proto.String(pick(t, "content", []string{"", "x", "z"}))
+			p.Content = new(pick(t, "content", []string{"", "x", "z"}))
 		}
 		if rapid.Bool().Draw(t, "with model") {
-			p.Model = proto.String("p")
+			p.Model = new("p")
 		}
 		m = withMetric(genMetric(t), patchSnip(p))
 	case "delsnip":
@@ -169,21 +169,21 @@ func genMutation(t *rapid.T, last uint64) *command.Mutation {
 	case "putcoll":
 		p := &command.PutCollection{}
 		if rapid.Bool().Draw(t, "with dimension") {
-			p.Dimension = proto.Uint32(pick(t, "dimension", []uint32{0, 2, 3}))
+			p.Dimension = new(pick(t, "dimension", []uint32{0, 2, 3}))
 		}
 		if rapid.Bool().Draw(t, "with metric") {
-			p.Metric = proto.String(genMetric(t))
+			p.Metric = new(genMetric(t))
 		}
 		if rapid.Bool().Draw(t, "with analyzer") {
-			p.Analyzer = proto.String(pick(t, "analyzer", []string{"standard", "english"}))
+			p.Analyzer = new(pick(t, "analyzer", []string{"standard", "english"}))
 			p.Reindex = rapid.Bool().Draw(t, "reindex")
 		}
 		if rapid.Bool().Draw(t, "with embedder") {
-			p.Embedder = proto.String(pick(t, "embedder", []string{"", "e", "e", "e"}))
+			p.Embedder = new(pick(t, "embedder", []string{"", "e", "e", "e"}))
 			p.Reembed = rapid.Bool().Draw(t, "reembed")
 		}
 		if rapid.Bool().Draw(t, "with approximate") {
-			p.Approximate = proto.Bool(rapid.Bool().Draw(t, "approximate"))
+			p.Approximate = new(rapid.Bool().Draw(t, "approximate"))
 		}
 		m = putColl(p)
 	case "delcoll":
@@ -235,7 +235,7 @@ func genCommand(t *rapid.T, last uint64, ms int64) *command.Command {
 func genKeys(t *rapid.T, c *command.Command) {
 	for _, m := range append(c.GetBatch().GetMutations(), c.GetMutation()) {
 		if put := m.GetPutCollection(); put != nil {
-			put.IdsPerOwner = pick(t, "ids", []*bool{nil, proto.Bool(true), proto.Bool(true), proto.Bool(false)})
+			put.IdsPerOwner = pick(t, "ids", []*bool{nil, new(true), new(true), new(false)})
 		}
 		owner := ownerOf(m.GetPutDocument().GetOwner())
 		if o := pick(t, "owner", []string{"", "o1", "o1", "o2"}); o != "" && m.GetPutDocument() == nil {
@@ -269,7 +269,7 @@ func genPlan(t *rapid.T, tb testing.TB, level uint32) plan {
 		mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y")))}
 	perOwner := level >= command.DocumentKeysLevel && between(t, "ids per owner", 0, 2) == 0
 	if perOwner {
-		create := putColl(&command.PutCollection{IdsPerOwner: proto.Bool(true)})
+		create := putColl(&command.PutCollection{IdsPerOwner: new(true)})
 		first[1].GetMutation().GetPutDocument().Id = snippet.DocumentKey("d2", snippet.Owner{Type: "agent", ID: "o1"})
 		first = append([]*command.Command{mutation(create)}, first...)
 	}

@@ -86,7 +86,7 @@ func (m *machine) usageOf(owner string) snippet.Usage { return m.usages()[[2]str
 
 func TestEveryWriteThatGrowsIsRefusedAtTheQuota(t *testing.T) {
 	m := newMachine(t)
-	m.must(putQuota(0, 10), putColl(&command.PutCollection{Embedder: proto.String("e")}))
+	m.must(putQuota(0, 10), putColl(&command.PutCollection{Embedder: new("e")}))
 	revision := m.must(ownedDoc("d", "o1", text("123456789"))).GetDocument().GetRevision()
 	for _, tt := range []struct {
 		name      string
@@ -100,7 +100,7 @@ func TestEveryWriteThatGrowsIsRefusedAtTheQuota(t *testing.T) {
 		{"metadata by filter", patchFound(`{"a":1}`, &command.FoundDocument{Id: "d", Revision: revision}), 7},
 		{"an append", appendSnips("d", embedded("a", 2)), 9},
 		{"a snippet", putSnip("d", 0, text("1234567890")), 1},
-		{"a snippet's patch", patchSnip(&command.PatchSnippet{Id: "d", Content: proto.String("12345678901")}), 2},
+		{"a snippet's patch", patchSnip(&command.PatchSnippet{Id: "d", Content: new("12345678901")}), 2},
 		{"embeddings", embed("d", 2, 0), 8},
 	} {
 		want := &command.QuotaViolation{Resource: "bytes", Limit: 10, Used: 10, Requested: tt.requested}
@@ -347,7 +347,7 @@ func genQuotaPlan(t *rapid.T, tb testing.TB, level uint32) plan {
 	quota := func() *command.Command {
 		return mutation(putQuota(pick(t, "documents", []uint64{0, 1, 2}), pick(t, "bytes", []uint64{0, 10, 25, 50})))
 	}
-	add(mutation(putColl(&command.PutCollection{Embedder: proto.String("e")})))
+	add(mutation(putColl(&command.PutCollection{Embedder: new("e")})))
 	add(mutation(ownedDoc("d1", "o1", text("x"), text("y"))))
 	add(mutation(ownedDoc("d2", "o1", embedded("x", 2), text("y"))))
 	add(mutation(setVectors(1, 2, 0)))

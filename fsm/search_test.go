@@ -547,9 +547,9 @@ func (q *searchFor) diversify(rest []expected) (taken []expected) {
 
 // query returns a random search.
 func (w *searchWorld) query() *searchFor {
-	q := &searchFor{Search: snippet.Search{Limit: 1 + w.r.IntN(20), Offset: w.r.IntN(2) * w.r.IntN(30),
+	q := &searchFor{Limit: 1 + w.r.IntN(20), Offset: w.r.IntN(2) * w.r.IntN(30),
 		Syntax: snippet.Operators,
-		Mode:   []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}[w.r.IntN(3)]}}
+		Mode:   []snippet.Mode{snippet.ByText, snippet.ByVector, snippet.Hybrid}[w.r.IntN(3)]}
 	word := func() string { return worldWords[min(w.r.IntN(len(worldWords)), w.r.IntN(len(worldWords)))] }
 	seen := map[string]int{} // indexes in q.clauses
 	for range 1 + w.r.IntN(4) {
@@ -864,9 +864,9 @@ func TestFiltersOfManyEqualHits(t *testing.T) {
 		must(t, err)
 		owners := []snippet.Owner{{Type: "agent", ID: "o"}}
 		return []*searchFor{
-			{Search: snippet.Search{Filter: filter, Limit: 20, Text: "common", Owners: owners}},
-			{Search: snippet.Search{Filter: filter, Limit: 20, Vector: w.vector()}},
-			{Search: snippet.Search{Filter: filter, Limit: 20, Text: "common", Vector: w.vector(), Owners: owners}},
+			{Filter: filter, Limit: 20, Text: "common", Owners: owners},
+			{Filter: filter, Limit: 20, Vector: w.vector()},
+			{Filter: filter, Limit: 20, Text: "common", Vector: w.vector(), Owners: owners},
 		}
 	}
 	for _, form := range []string{`{"n":7}`, `{"low":true,"odd":true}`, `{"n":{"$not":{"$ne":7}}}`} {

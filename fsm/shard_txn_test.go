@@ -79,7 +79,7 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 			"a batch":              batchOf(putDoc("free"), deleteDoc("d")),
 			"a deletion by filter": mutation(deleteFound(false, &command.FoundDocument{Id: "d", Revision: before.Revision})),
 			"a new document":       mutation(putDoc("later")),
-			"settings":             mutation(putColl(&command.PutCollection{Embedder: proto.String("e")})),
+			"settings":             mutation(putColl(&command.PutCollection{Embedder: new("e")})),
 			"deleting all":         mutation(deleteColl()),
 			"an embedder's vector": mutation(setVectors(coll, 2, 1)),
 			"removing vectors":     mutation(&command.Mutation{Op: &command.Mutation_DropVectors{DropVectors: drop}}),
@@ -112,7 +112,7 @@ func TestPreparedPartsAreLocked(t *testing.T) {
 		if node.one(finish("j", false)); node.locked("d") != nil || len(node.f.PreparedParts()) > 0 {
 			t.Error("it is still locked")
 		}
-		node.must(putColl(&command.PutCollection{Embedder: proto.String("e")}),
+		node.must(putColl(&command.PutCollection{Embedder: new("e")}),
 			when(ifRevision(d.Revision), patchDoc("d", "", `{"a":1}`)))
 		node.verified()
 	}
@@ -124,7 +124,7 @@ func TestPuttingTheSameCollectionWaitsForNoPart(t *testing.T) {
 	m := newShard(t)
 	m.must(putDoc("d", text("a")))
 	m.one(prepare("j", patchDoc("d", "T", "")))
-	other := putColl(&command.PutCollection{Embedder: proto.String("e")})
+	other := putColl(&command.PutCollection{Embedder: new("e")})
 	same := putColl(&command.PutCollection{Dimension: proto.Uint32(2)})
 	other.Place, same.Place = &command.Place{}, &command.Place{}
 	if r := m.one(mutation(other)); r.GetOutcome() != writeConflict {
@@ -275,8 +275,8 @@ func TestWithoutSlotsThereIsOneShard(t *testing.T) {
 // reservation survives a restart.
 func TestSettingsChangeWhileClientsWrite(t *testing.T) {
 	for _, change := range []*command.Mutation{
-		putColl(&command.PutCollection{Approximate: proto.Bool(true)}),
-		putColl(&command.PutCollection{Embedder: proto.String("e"), Reembed: true}),
+		putColl(&command.PutCollection{Approximate: new(true)}),
+		putColl(&command.PutCollection{Embedder: new("e"), Reembed: true}),
 		deleteColl(),
 	} {
 		m := newShard(t)

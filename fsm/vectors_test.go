@@ -14,7 +14,7 @@ import (
 // Clients change a document while a model computes vectors for its texts.
 func TestVectorsAreStoredForTextsThatStillNeedThem(t *testing.T) {
 	m := newMachine(t)
-	m.must(putColl(&command.PutCollection{Embedder: proto.String("local")}))
+	m.must(putColl(&command.PutCollection{Embedder: new("local")}))
 	created := m.must(putDoc("d", text("zero"), text("one"), text("two"), text("three")))
 	m.must(deleteSnip("d", 0)) // the other snippets move up
 	m.must(putSnip("d", 2, text("new")))
@@ -48,7 +48,7 @@ func TestVectorsAreStoredForTextsThatStillNeedThem(t *testing.T) {
 
 func TestAVectorOfComposedTextReplacesOnlyAnOutdatedOne(t *testing.T) {
 	m := newMachine(t)
-	m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
+	m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: new("e")}))
 	before := m.must(ownedDoc("d", "o1", text("outdated"), embedded("a client's", 2), text("pending")))
 	m.must(setVectors(1, 2, 0))
 	composed := setVectors(1, 2, 0, 1)
@@ -99,7 +99,7 @@ func TestReembeddingDropsOldVectorsOnly(t *testing.T) {
 	if got := m.one(mutation(reembed)); got.GetOutcome() != collectionConflict {
 		t.Errorf("without an embedder: %s", show(got))
 	}
-	reembed.GetPutCollection().Embedder = proto.String("new")
+	reembed.GetPutCollection().Embedder = new("new")
 	before := m.must(reembed)
 	m.must(deleteSnip("d", 0)) // the other snippets move up
 	if c := m.collection("c"); c.Dimension != 2 || c.Unembedded() != texts-1 {
@@ -136,7 +136,7 @@ func TestANewTitleReindexesAndReembeds(t *testing.T) {
 func testNewTitle(t *testing.T, m *machine) {
 	finds := func(word string) int {
 		t.Helper()
-		got, _ := m.search(&searchFor{Search: snippet.Search{Text: word}})
+		got, _ := m.search(&searchFor{Text: word})
 		for _, hit := range got.Hits {
 			if !hit.TitleMatched {
 				t.Errorf("%q: the hit %q doesn't say that the title matched", word, hit.Content)
@@ -165,7 +165,7 @@ func testNewTitle(t *testing.T, m *machine) {
 		put.GetPutDocument().Title = title
 		m.must(put)
 	}
-	m.must(putColl(&command.PutCollection{Embedder: proto.String("local")}))
+	m.must(putColl(&command.PutCollection{Embedder: new("local")}))
 	retitled("first", text("zero"), embedded("one", 2), text("two"))
 	m.must(setVectors(1, 2, 0))
 	check("new", "first", "made", "m", "")
@@ -181,7 +181,7 @@ func testNewTitle(t *testing.T, m *machine) {
 	check("replaced", "third", "", "m", "")
 
 	m.must(setVectors(1, 2, 6))
-	m.must(putColl(&command.PutCollection{Embedder: proto.String("")})) // nobody would make them again
+	m.must(putColl(&command.PutCollection{Embedder: new("")})) // nobody would make them again
 	m.must(patchDoc("d", "first", ""))
 	check("without an embedder", "first", "made", "m", "")
 	m.restart()
@@ -210,7 +210,7 @@ func TestNewTitlesAreWork(t *testing.T) {
 func TestNewTitlesAreIndexedWhenAllNodesCan(t *testing.T) {
 	m := newMachineAt(t, storage.TitlesLevel-1)
 	finds := func(word string) int {
-		got, _ := m.search(&searchFor{Search: snippet.Search{Text: word}})
+		got, _ := m.search(&searchFor{Text: word})
 		return len(got.Hits)
 	}
 	put := putDoc("d", text("zero"), text("one"))
@@ -274,7 +274,7 @@ func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			m := newMachine(t)
-			m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: proto.String("e")}))
+			m.must(putQuota(0, 100), putColl(&command.PutCollection{Embedder: new("e")}))
 			m.must(ownedDoc("d", "o1", text("x")))
 			m.must(setVectors(1, 2, 0))
 			m.must(tt.m)

@@ -213,7 +213,7 @@ func TestMaxWaitOutlastsTheDefaultTimeout(t *testing.T) {
 		{false, time.Hour, time.Minute, 70 * time.Second},
 		{true, 30 * time.Second, 9 * time.Second, 10 * time.Second},
 	} {
-		x := &exchange{call: call{s: &service{opts: settings{MaxTimeout: time.Minute}}, timeout: 10 * time.Second}}
+		x := &exchange{s: &service{opts: settings{MaxTimeout: time.Minute}}, timeout: 10 * time.Second}
 		x.query.maxWait = c.maxWait
 		if x.fitMaxWait(c.chosen); x.query.maxWait != c.wantWait || x.timeout != c.wantTimeout {
 			t.Errorf("%+v: it waits %v of %v", c, x.query.maxWait, x.timeout)

@@ -212,7 +212,7 @@ func TestWriteThatWaitsForItsVectors(t *testing.T) {
 		}
 	}
 	mutate(&command.Mutation{Op: &command.Mutation_PutCollection{PutCollection: &command.PutCollection{
-		Embedder: proto.String("e"), Dimension: proto.Uint32(2),
+		Embedder: new("e"), Dimension: proto.Uint32(2),
 	}}})
 	answered := make(chan answer, 1)
 	go func() {

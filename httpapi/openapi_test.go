@@ -99,7 +99,7 @@ func codesOf(r *route) []wire.Code {
 	codes := []wire.Code{
 		wire.CodeInvalidParameter, wire.CodeInvalidJSON, wire.CodeCrossSite, wire.CodeTimeout, wire.CodeInternal,
 	}
-	for _, code := range strings.Fields(operations[key(r)].codes) {
+	for code := range strings.FieldsSeq(operations[key(r)].codes) {
 		codes = append(codes, wire.Code(code))
 	}
 	if slices.Contains(r.Params, wire.ParamFilter) {

@@ -33,7 +33,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("httpapi: allowed origins: %w", err)
 	}
-	s := &Server{service: service{
+	s := &Server{
 		backend:   b,
 		admin:     a,
 		embedders: o.Embedders,
@@ -46,7 +46,7 @@ func newServer(b Backend, a Admin, o settings) (*Server, error) {
 		memory:    transport.NewMemory(o.BodyMemory, o.QueueWait, m.Metrics),
 		consumers: fair.NewSemaphore(fair.Limits{Capacity: int64(o.MaxConsumers), Reserve: int64(o.MaxConsumers / 4)}),
 		tries:     transport.NewRateLimits(o.Now),
-	}}
+	}
 	s.accounts = s.memory.NewPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
 	s.rowPool = s.memory.NewRowPool(o.requestMemory(), o.MemoryLimit, o.HasMemory, o.MaxTimeout)
 	s.recorder = activity.New(activity.Options{Audit: s.auditLog, Log: s.log, Slow: o.SlowRequest, Now: o.Now})

@@ -201,7 +201,7 @@ func TestMetricChangesDuringAWrite(t *testing.T) {
 	n.onPropose = func(context.Context, *command.Command) error {
 		if changes > 0 {
 			changes--
-			n.configure("c", &command.PutCollection{Metric: proto.String("dot")})
+			n.configure("c", &command.PutCollection{Metric: new("dot")})
 		}
 		return nil
 	}

@@ -87,7 +87,7 @@ func TestKeysAndRecordsHaveTheBytesOfTheGoldenFile(t *testing.T) {
 	value("snippet", &sr)
 	fmt.Fprintf(&out, "value  %-28s %s\n",
 		"position", hex.EncodeToString(appendPosition(nil, Position{Index: 42, Term: 3})))
-	points := []Point{{Position: Position{Index: 42, Term: 3}, Sum: d.SnippetsSum}}
+	points := []Point{{Index: 42, Term: 3, Sum: d.SnippetsSum}}
 	fmt.Fprintf(&out, "value  %-28s %s\n", "points of the state hash", hex.EncodeToString(encodePoints(points)))
 	row := rowSum(new(hasher), cfDocs, appendDocumentKey(nil, c.ID, d.ID), []byte("value"))
 	fmt.Fprintf(&out, "hash   %-28s %s\n", "of a document's row", row)

@@ -46,6 +46,6 @@ func TestAPurgeFindsAFileThatBecomesObsoleteWhileItWaits(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	p := &purge{DB: db, ctx: ctx, PurgeHooks: PurgeHooks{Step: step}}
+	p := &purge{DB: db, ctx: ctx, Step: step}
 	must(t, p.awaitDeletion([]string{blocker, stray}))
 }

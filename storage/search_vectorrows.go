@@ -37,7 +37,7 @@ func (db *DB) commitVectors(b *Batch, at Position) error {
 	db.vectors.Retire(b.indexed.retiredSpaces)
 	return db.vectors.Commit(at.Index, func(yield func(vectorcache.Change) bool) {
 		for _, c := range b.indexed.vectors {
-			change := vectorcache.Change{Collection: c.space, Key: vectorcache.Key{Owner: c.owner, Number: c.number}}
+			change := vectorcache.Change{Collection: c.space, Owner: c.owner, Number: c.number}
 			if c.len > 0 {
 				change.Vector = b.values[c.off : c.off+c.len]
 			}

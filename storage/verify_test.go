@@ -266,7 +266,7 @@ func TestStateHashDependsOnTheRowsOnly(t *testing.T) {
 	defer v.Close()
 	sum, points, err := v.StateHash()
 	must(t, err)
-	if last := (Point{Position: Position{Index: 102 + MaxPoints, Term: 2}, Sum: sum}); len(points) != MaxPoints ||
+	if last := (Point{Index: 102 + MaxPoints, Term: 2, Sum: sum}); len(points) != MaxPoints ||
 		points[MaxPoints-1] != last || points[0].Index != 103 {
 		t.Errorf("%d points, from %v to %v, want to %v", len(points), points[0], points[len(points)-1], last)
 	}

@@ -166,8 +166,7 @@ func (e *MembershipError) NotApplied() {}
 // will be, and can be repeated. "unknown": it may or may not be applied. Every error without a
 // method NotApplied means unknown, and so does one that wraps an OutcomeUnknownError.
 func Outcome(err error) string {
-	var unknown *OutcomeUnknownError
-	if errors.As(err, &unknown) {
+	if _, ok := errors.AsType[*OutcomeUnknownError](err); ok {
 		return OutcomeUnknown
 	}
 	var known interface{ NotApplied() }

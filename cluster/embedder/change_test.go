@@ -31,7 +31,7 @@ func TestAServingVectorWaitsForTheNewOneAndNotForTheSwitch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModel("e", Options{Batch: 100, Dimensions: 8}, newMetrics(nil))
 		work := termOf(m)
-		state := &twoGenerations{unembedded: unembedded{owners: []string{"a"}}}
+		state := &twoGenerations{owners: []string{"a"}}
 		poll := func(when string, texts, closings uint64, want ...uint64) {
 			t.Helper()
 			time.Sleep(pollInterval)

@@ -364,9 +364,9 @@ func TestWithoutASampleTheExactNameServes(t *testing.T) {
 // The tuned model is close to the stored vector, but the silent candidate has the recorded name, and may have made it.
 func TestASimilarNameWaitsForEveryExactName(t *testing.T) {
 	candidates := []*model{
-		{calls: &calls{name: "tuned"}, Options: Options{Model: "tuned/m"}},
-		{calls: &calls{name: "unrelated"}, Options: Options{Model: "org/m"}},
-		{calls: &calls{name: "silent"}, Options: Options{Model: "org/m"}},
+		{calls: &calls{name: "tuned"}, Model: "tuned/m"},
+		{calls: &calls{name: "unrelated"}, Model: "org/m"},
+		{calls: &calls{name: "silent"}, Model: "org/m"},
 	}
 	k := &comparison{
 		recorded: "org/m",

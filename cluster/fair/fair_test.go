@@ -224,7 +224,7 @@ func TestPushFrontUndoesPop(t *testing.T) {
 	const items = "a1 b1 c1 a2 b2 a3"
 	for popped := range 7 {
 		var q Queue[string]
-		for _, item := range strings.Fields(items) {
+		for item := range strings.FieldsSeq(items) {
 			q.Push(Owner(item[:1]), item)
 		}
 		var taken []string

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
@@ -118,7 +116,7 @@ func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
 			victim, healthy := all[c.victim], all[2]
 			end := len(victim.logged())
 			healthy.mustApply(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{
-				PutCollection: &command.PutCollection{Metric: proto.String("dot")},
+				PutCollection: &command.PutCollection{Metric: new("dot")},
 			}})
 			if !c.losesCollection {
 				end = len(victim.logged())

@@ -63,7 +63,7 @@ func (sc *idScan) run(ctx context.Context, shards, collections []string) error {
 }
 
 func (sc *idScan) scanCollection(ctx context.Context, shard, collection string) error {
-	in := &listRequest{ListQuery: snippet.ListQuery{Order: snippet.ByID, Limit: snippet.MaxPage}}
+	in := &listRequest{Order: snippet.ByID, Limit: snippet.MaxPage}
 	for {
 		begun := time.Now()
 		in.NowMs = sc.ids.now().UnixMilli()

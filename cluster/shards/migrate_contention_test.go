@@ -174,7 +174,7 @@ func TestSettingsChangeWhileClientsWriteBatches(t *testing.T) {
 	for i := range 10 {
 		before := written.Load()
 		r := all[i%2].propose(&command.Mutation{Collection: "c", Op: &command.Mutation_PutCollection{
-			PutCollection: &command.PutCollection{Approximate: proto.Bool(i%2 == 0)},
+			PutCollection: &command.PutCollection{Approximate: new(i%2 == 0)},
 		}})
 		if !r.GetOutcome().Applied() {
 			t.Errorf("change %d: %v", i, r)

@@ -139,7 +139,7 @@ func TestAPeerReadsLittleMoreThanItSends(t *testing.T) {
 	defer v.Close()
 	for _, in := range []*readRequest{
 		{Collection: "c", Locate: ids, Slots: make([]byte, len(ids))},
-		{Collection: "c", List: &listRequest{ListQuery: snippet.ListQuery{Order: snippet.ByID, Limit: len(ids)}}},
+		{Collection: "c", List: &listRequest{Order: snippet.ByID, Limit: len(ids)}},
 	} {
 		meter := &countingMeter{}
 		var out readResponse

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -120,10 +121,8 @@ func (b *googleBucket) call(
 		if response.StatusCode/100 == 2 {
 			return response, nil
 		}
-		for _, status := range accept {
-			if response.StatusCode == status {
-				return response, nil
-			}
+		if slices.Contains(accept, response.StatusCode) {
+			return response, nil
 		}
 		err = refusal(response)
 		if transientStatus(response.StatusCode) {

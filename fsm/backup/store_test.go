@@ -538,7 +538,7 @@ func TestPointsInTimeAfterAWrongClock(t *testing.T) {
 			t.Errorf("minute %d needs the log to %d, not %d", minute, last, end)
 		}
 	}
-	b := &Backup{Manifest: Manifest{Taken: at(0)}}
+	b := &Backup{Taken: at(0)}
 	for _, c := range []struct {
 		proposed time.Time
 		ahead    time.Duration

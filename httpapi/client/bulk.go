@@ -216,8 +216,7 @@ func (b *BulkWriter) sendLines(r bulkRequest) {
 		return nil
 	})
 	status := 0
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		status = e.Status
 	}
 	for _, item := range r.items[answered:] {

@@ -31,7 +31,7 @@ type ChangesQuery struct {
 func (c *Client) ListChanges(
 	ctx context.Context, coll string, q ChangesQuery, opts ...ReadOption,
 ) (*wire.ChangeList, Meta, error) {
-	query := ListQuery{Filter: Filter{Owner: q.Owner}, Limit: q.Limit, Cursor: q.Cursor}.values()
+	query := ListQuery{Owner: q.Owner, Limit: q.Limit, Cursor: q.Cursor}.values()
 	r, err := c.readRequest(path("collections", coll, "changes"), query, opts)
 	if err != nil {
 		return nil, Meta{}, err

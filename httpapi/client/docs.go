@@ -17,16 +17,17 @@ import (
 
 // path returns the API path with the given parts, escaped.
 func path(parts ...string) string {
-	p := "/v1"
+	var p strings.Builder
+	p.WriteString("/v1")
 	for _, part := range parts {
 		if part == "." || part == ".." {
 			// PathEscape keeps dots, and proxies may resolve these as relative paths.
-			p += "/" + strings.ReplaceAll(part, ".", "%2E")
+			p.WriteString("/" + strings.ReplaceAll(part, ".", "%2E"))
 			continue
 		}
-		p += "/" + url.PathEscape(part)
+		p.WriteString("/" + url.PathEscape(part))
 	}
-	return p
+	return p.String()
 }
 
 func docPath(coll, id string) string { return path("collections", coll, "docs", id) }

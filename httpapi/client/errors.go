@@ -101,8 +101,7 @@ func (e *Error) Is(target error) bool {
 
 // CodeOf returns the API's error code, or "" if no node sent one.
 func CodeOf(err error) wire.Code {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Problem.Code
 	}
 	return ""

@@ -170,8 +170,7 @@ func (c *Client) importAll(
 		})
 		sum.Resumes += resumes
 		chunk, numbers, size = chunk[:0], numbers[:0], 0
-		var own *callbackError
-		if errors.As(err, &own) {
+		if own, ok := errors.AsType[*callbackError](err); ok {
 			return own.err
 		}
 		if stopped && err != nil {

@@ -139,6 +139,6 @@ type UsageQuery struct {
 func (c *Client) ListUsage(
 	ctx context.Context, coll string, q UsageQuery, opts ...ReadOption,
 ) (*wire.UsageList, Meta, error) {
-	query := ListQuery{Filter: Filter{Owner: q.Owner}, Limit: q.Limit, Cursor: q.Cursor}.values()
+	query := ListQuery{Owner: q.Owner, Limit: q.Limit, Cursor: q.Cursor}.values()
 	return read[wire.UsageList](ctx, c, path("collections", coll, "usage"), query, opts)
 }

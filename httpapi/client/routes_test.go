@@ -52,7 +52,7 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 			return metaOnly(cl.PatchDocument(ctx, "c", "d", wire.DocumentPatch{Metadata: json.RawMessage(`{"a":null}`)}))
 		}},
 		{`GET /v1/collections/c/docs?id=b&id=a `, false, func() (Meta, error) {
-			return metaOnly(cl.ListDocuments(ctx, "c", ListQuery{Filter: Filter{IDs: Only([]string{"b", "a"})}}))
+			return metaOnly(cl.ListDocuments(ctx, "c", ListQuery{IDs: Only([]string{"b", "a"})}))
 		}},
 		{`DELETE /v1/collections/c/docs?id=b&id=a `, true, func() (Meta, error) {
 			return metaOnly(cl.DeleteDocuments(ctx, "c", Filter{IDs: Only([]string{"b", "a"})}))

@@ -278,7 +278,7 @@ func (w *vectorWait) poll(ctx context.Context, p *portion) (advanced bool, _ err
 
 // read returns the documents of a portion, with their snippets.
 func (w *vectorWait) read(ctx context.Context, p *portion) (docs []wire.Document, _ error) {
-	query := ListQuery{Filter: Filter{Owner: p.owner.OrAny(), IDs: Only(p.ids)}, WithSnippets: true}
+	query := ListQuery{Owner: p.owner.OrAny(), IDs: Only(p.ids), WithSnippets: true}
 	afterWrite := WithConsistency(AtIndex(0)) // whatever Options.Consistency says
 	for more := true; more; more = query.Cursor != "" {
 		page, _, err := w.client.ListDocuments(ctx, w.collection(), query, OnEndpoint(w.write.pin), afterWrite)

@@ -27,7 +27,7 @@ type exactly struct {
 func newExactly(p path, values []operand) exactly {
 	// A null would stand for a missing field in holds, but not in condition.
 	values = slices.DeleteFunc(values, func(v operand) bool { return v.kind == kindNull })
-	n := exactly{in: in{path: p, values: values}, spellings: make(map[string]bool, len(values))}
+	n := exactly{path: p, values: values, spellings: make(map[string]bool, len(values))}
 	for _, v := range values {
 		n.spellings[v.spelling()] = true
 	}

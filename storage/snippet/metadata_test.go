@@ -194,9 +194,7 @@ func merge(target, patch any) any {
 	}
 	t, _ := target.(map[string]any)
 	out := map[string]any{}
-	for k, v := range t {
-		out[k] = v
-	}
+	maps.Copy(out, t)
 	for k, v := range p {
 		if v == nil {
 			delete(out, k)

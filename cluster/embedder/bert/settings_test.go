@@ -3,6 +3,7 @@ package bert
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,9 +28,7 @@ func withSettings(file string, values object) *berttest.Model {
 	if content == nil {
 		content = object{}
 	}
-	for key, value := range values {
-		content[key] = value
-	}
+	maps.Copy(content, values)
 	model.Files[file] = content
 	return model
 }

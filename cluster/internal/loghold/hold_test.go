@@ -54,7 +54,7 @@ func wantFirst(t *testing.T, h *Hold, what string, want uint64) {
 }
 
 func TestTheLogIsTruncatedUpToItsSlowestReader(t *testing.T) {
-	archiver := Member{Applied: 200, Positions: Positions{Archive: Archive{Archived: 70}}}
+	archiver := Member{Applied: 200, Archived: 70}
 	for what, c := range map[string]struct {
 		o       Options
 		members []Member
@@ -66,7 +66,7 @@ func TestTheLogIsTruncatedUpToItsSlowestReader(t *testing.T) {
 		"a silent member":           {Options{ForMembers: true}, []Member{archiver, {}}, 1},
 		"another member's archiver": {Options{ForArchiver: true}, []Member{archiver, {}}, 70},
 		"an archiver after a start": {Options{ForArchiver: true}, nil, 1},
-		"another member's backup":   {Options{}, []Member{{Positions: Positions{Pinned: 30}}}, 30},
+		"another member's backup":   {Options{}, []Member{{Pinned: 30}}, 30},
 	} {
 		wantFirst(t, newHold(t, c.o, c.members...), what, c.want)
 	}

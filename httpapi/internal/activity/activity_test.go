@@ -87,7 +87,7 @@ func TestManyOwnersLoseNoDeletion(t *testing.T) {
 	withRecorder(t, func(t *testing.T, r *testRecorder) {
 		const owners = 3*maxSums + 5
 		for i := range owners {
-			r.begin("r").Summed(Change{Owner: user(i), Counts: Counts{Applied: 1}})
+			r.begin("r").Summed(Change{Owner: user(i), Applied: 1})
 		}
 		r.want(t, 3*maxSums, "count=1\n")
 		time.Sleep(time.Minute)

@@ -91,15 +91,13 @@ func Create(ctx context.Context, o *write.Operation, body []byte) (*Created, err
 		return nil, &contract.OutcomeUnknownError{Cause: errors.New(detail), Detail: detail}
 	}
 	return &Created{
-		doc: doc{
-			ID:        stored.Key().ID(),
-			Title:     stored.GetTitle(),
-			Metadata:  jsonbody.Metadata(stored.GetMetadata()),
-			CreatedAt: jsonbody.Time(stored.GetCreatedMs()),
-		},
-		Content:  in.Content,
-		Jobs:     []string{},
-		Revision: stored.GetRevision(),
+		ID:        stored.Key().ID(),
+		Title:     stored.GetTitle(),
+		Metadata:  jsonbody.Metadata(stored.GetMetadata()),
+		CreatedAt: jsonbody.Time(stored.GetCreatedMs()),
+		Content:   in.Content,
+		Jobs:      []string{},
+		Revision:  stored.GetRevision(),
 	}, nil
 }
 

@@ -13,7 +13,7 @@ import (
 func TestAnImportThatHasGivenUpProposesNoLine(t *testing.T) {
 	waits, giveUp := context.WithCancelCause(t.Context())
 	giveUp(contract.ErrShutdown)
-	im := &importRun{Importer: New(Options{Limits: Limits{Window: 1}})} // it has no operation, so a proposal would panic
+	im := &importRun{Importer: New(Options{Window: 1})} // it has no operation, so a proposal would panic
 	err := im.apply(t.Context(), waits, &inputLine{in: wire.DocumentInput{ID: "d"}})
 	if !errors.Is(err, contract.ErrShutdown) {
 		t.Errorf("the line ends with %v", err)

@@ -89,7 +89,7 @@ func (r *reader) payloadEdit(ctx context.Context, p *point, payload []byte) (edi
 func (r *reader) vectorEdit(ctx context.Context, p *point, vector wire.Floats) (edit, error) {
 	if vector != nil && p.document.SnippetCount > 0 {
 		op := write.OperationBody{
-			Operation:  wire.Operation{Op: wire.OpPutEmbeddings},
+			Op:         wire.OpPutEmbeddings,
 			Embeddings: []write.EmbeddingBody{{Index: new(0), Vector: vector}},
 		}
 		e := r.editOf(p, op, max(4*len(vector), len(p.payload)))

@@ -147,7 +147,7 @@ func (c *compiler) compileRange(at string, b *bounds, f *field) (condition, erro
 	if err := b.Rest.refuse(at + "."); err != nil {
 		return condition{}, err
 	}
-	span := interval{axis: axis{field: f}, low: math.Inf(-1), high: math.Inf(1)}
+	span := interval{field: f, low: math.Inf(-1), high: math.Inf(1)}
 	if passes, low, high, ok := within(b, parseNumber, cmp.Compare[float64]); ok {
 		if low != nil {
 			span.low = *low

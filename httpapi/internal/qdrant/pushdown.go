@@ -28,7 +28,7 @@ type size struct {
 }
 
 // everything keeps all documents.
-var everything = &pushdown{json: "{}", size: size{bytes: len("{}"), depth: 1}}
+var everything = &pushdown{json: "{}", bytes: len("{}"), depth: 1}
 
 const (
 	// maxPushedTests bounds the operators of a pushdown, because snipdb tests each one on each document that it lists.
@@ -84,7 +84,7 @@ func pushTest(field, operator, operand string, conditions int) *pushdown {
 		return nil
 	}
 	json := fmt.Sprintf(`{%s:{"%s":%s}}`, jsonbody.AppendText(nil, field), operator, operand)
-	p := &pushdown{json: json, size: size{tests: 1, conditions: max(conditions, 1), bytes: len(json), depth: 1}}
+	p := &pushdown{json: json, tests: 1, conditions: max(conditions, 1), bytes: len(json), depth: 1}
 	if !p.fits() {
 		return nil
 	}

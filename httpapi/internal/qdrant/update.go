@@ -45,7 +45,7 @@ func (r *Request) Delete(ctx context.Context) error {
 	r.Write.CountAsOne = true // as a deletion by filter does on snipdb's own routes
 	_, err := r.change(ctx, in.selector, change{
 		edit: func(_ context.Context, rd *reader, p *point) (edit, error) {
-			op := write.OperationBody{Operation: wire.Operation{Op: wire.OpDeleteDoc}}
+			op := write.OperationBody{Op: wire.OpDeleteDoc}
 			e := rd.editOf(p, op, len(p.payload))
 			e.blind = true
 			return e, nil

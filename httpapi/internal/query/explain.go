@@ -1,6 +1,8 @@
 package query
 
 import (
+	"strings"
+
 	"github.com/snipdb/snipdb/storage/search/text"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -14,15 +16,16 @@ func explainWords(coll *snippet.Collection, q *snippet.Search, found *snippet.Se
 	if err != nil {
 		return err
 	}
-	searched := q.Text
+	var searched strings.Builder
+	searched.WriteString(q.Text)
 	for _, c := range found.Corrections {
-		searched += " " + c.To
+		searched.WriteString(" " + c.To)
 	}
 	parse := text.ParsePlain
 	if q.ParsesOperators() {
 		parse = text.Parse
 	}
-	query := parse(analyzer, searched)
+	query := parse(analyzer, searched.String())
 	for i := range found.Hits {
 		hit := &found.Hits[i]
 		if words := &hit.Explanation.Text; words.Score != nil {

@@ -45,7 +45,7 @@ func TestTheEmbedderGetsTheTextWithoutNames(t *testing.T) {
 		"mode vector":    {snippet.Search{Understand: true, Mode: snippet.ByVector}, turns, []string{whole}},
 		"min_similarity": {snippet.Search{Understand: true, MinSimilarity: new(0.5)}, turns, []string{whole}},
 	} {
-		n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}, understood: c.understood}
+		n := &talkNode{coll: snippet.Collection{Embedder: "e"}, understood: c.understood}
 		s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
 		c.q.Text = whole
 		if _, err := s.Search(t.Context(), Request{Collection: "c"}, &c.q); err != nil {
@@ -70,7 +70,7 @@ func TestTheEmbedderGetsNoExcludedWord(t *testing.T) {
 		{snippet.Search{Text: typed, Syntax: snippet.Operators, Mode: snippet.ByVector}, []string{typed}},
 		{snippet.Search{Text: "-gunicorn", Syntax: snippet.Operators, Mode: snippet.Hybrid}, nil},
 	} {
-		n := &talkNode{countingNode: countingNode{coll: snippet.Collection{Embedder: "e"}}}
+		n := &talkNode{coll: snippet.Collection{Embedder: "e"}}
 		s := &Searcher{Backend: n, Embedders: n, Now: time.Now, Observe: func(snippet.Mode, time.Duration) {}}
 		_, err := s.Search(t.Context(), Request{Collection: "c"}, &c.q)
 		if err != nil || !slices.Equal(n.texts, c.want) {

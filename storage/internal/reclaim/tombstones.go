@@ -220,7 +220,7 @@ func (r *Reclaimer) compactSuspects(ctx context.Context, cf int) error {
 		if err != nil {
 			return err
 		}
-		after := probedRange{keyRange: keyRange{lo: []byte(suspect)}}
+		after := probedRange{lo: []byte(suspect)}
 		after.hi, after.tombstones, err = r.probe(cf, after.keyRange, 0)
 		if err == nil && before.tombstones+after.tombstones >= rocks.ManyTombstones {
 			_, err = r.compactIfItFits(cf, keyRange{lo: before.lo, hi: after.hi})

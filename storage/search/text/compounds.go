@@ -134,10 +134,11 @@ func (p *tokenizer) numbers(list []string, separators []rune) {
 		add(whole)
 		list = []string{whole, list[last+1]}
 	}
-	joined := trimZeros(list[0])
+	var joined strings.Builder
+	joined.WriteString(trimZeros(list[0]))
 	for _, number := range list[1:] {
-		joined += "." + trimZeros(number)
-		add(joined)
+		joined.WriteString("." + trimZeros(number))
+		add(joined.String())
 	}
 }
 

@@ -57,7 +57,7 @@ func TestCountsAreNotCachedFromTheTimeOfARebuild(t *testing.T) {
 	f.add(1, ownText)
 	owner, _ := ownText(0)
 	usesCache := func() bool {
-		v := &cachingView{memoryView: memoryView{db: f.db}}
+		v := &cachingView{db: f.db}
 		_, err := f.Search(v, &f.coll, []snippet.Owner{owner})
 		f.must(err)
 		return v.asked

@@ -78,7 +78,7 @@ func TestVectorsAreReadInSmallParts(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 4000, 1, 64)
 	db.commit(c, []Change{
-		{Key: Key{Number: 4000}, Vector: randomVector(64, 1)},
+		{Number: 4000, Vector: randomVector(64, 1)},
 		{Key: Key{snippet.Owner{Type: "zzz", ID: "z"}, 4001}, Vector: randomVector(64, 2)},
 	})
 	const most = 50_000

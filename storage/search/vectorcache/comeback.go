@@ -64,7 +64,7 @@ func (b *backoff) extend(now time.Time) {
 func (c *Cache) noteAbsent(coll uint32, dimension int, vectors int64) *absentee {
 	a := c.absentees[coll]
 	if a == nil {
-		a = &absentee{setKey: setKey{coll: coll, all: true}}
+		a = &absentee{coll: coll, all: true}
 		c.absentees[coll] = a
 	}
 	a.dimension = dimension

@@ -14,8 +14,8 @@ import (
 
 // If the load generator couldn't keep up with an open loop, the latencies are marked as lower bounds.
 func TestTableOfAnOverloadedOpenLoop(t *testing.T) {
-	full := bench.Summary{Count: 28, NotStarted: 572, Latency: bench.Latency{P50: 1400, P99: 2900}}
-	calm := bench.Summary{Count: 28, Latency: bench.Latency{P50: 1.4, P99: 2.9}}
+	full := bench.Summary{Count: 28, NotStarted: 572, P50: 1400, P99: 2900}
+	calm := bench.Summary{Count: 28, P50: 1.4, P99: 2.9}
 	var b bytes.Buffer
 	p := &display.Printer{Stdout: &b, Output: "table"}
 	r := &bench.WorkflowResult{Create: full, Workflow: full, Embed: calm}

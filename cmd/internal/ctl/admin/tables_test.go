@@ -44,7 +44,7 @@ func TestTablesFitTheTerminal(t *testing.T) {
 		}
 		for _, row := range table.Rows {
 			for _, c := range row {
-				for _, word := range strings.Fields(c.Text) {
+				for word := range strings.FieldsSeq(c.Text) {
 					if len(word) < display.MinColumnWidth && !strings.Contains(fitted.String(), word) {
 						t.Errorf("%s: %q is missing in\n%s", name, word, &fitted)
 					}

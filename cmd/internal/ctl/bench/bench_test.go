@@ -15,8 +15,8 @@ import (
 
 func workflows() Workflows {
 	return Workflows{
-		Load: Load{Workers: 8, Jobs: 40}, Snippets: 3, SnippetBytes: 100, Dimension: 8,
-		Target: Target{Seed: 7}, Verify: true, VerifyWait: 2 * time.Second,
+		Workers: 8, Jobs: 40, Snippets: 3, SnippetBytes: 100, Dimension: 8,
+		Seed: 7, Verify: true, VerifyWait: 2 * time.Second,
 	}
 }
 
@@ -133,7 +133,7 @@ func TestVerificationFindsFaults(t *testing.T) {
 
 func TestKV(t *testing.T) {
 	n := newNode(t)
-	k := KV{Load: Load{Workers: 4, Jobs: 200}, WriteShare: 0.5, Keys: 20, ValueBytes: 64, Consistency: client.AtIndex(0)}
+	k := KV{Workers: 4, Jobs: 200, WriteShare: 0.5, Keys: 20, ValueBytes: 64, Consistency: client.AtIndex(0)}
 	result, err := k.Run(t.Context(), n.env(t))
 	if err != nil {
 		t.Fatal(err)
@@ -194,7 +194,7 @@ func TestCollectionOfOthersIsNotChanged(t *testing.T) {
 	n := newNode(t)
 	for _, c := range []wire.Collection{{Name: "notes", Embedder: "local"}, {Name: "notes", Dimension: 3}} {
 		n.collection = &c
-		w := Workflows{Load: Load{Jobs: 1}, Target: Target{Collection: "notes"}, Snippets: 1, Dimension: 4}
+		w := Workflows{Jobs: 1, Collection: "notes", Snippets: 1, Dimension: 4}
 		if _, err := w.Run(t.Context(), n.env(t)); err == nil || n.collection != &c || len(n.docs) > 0 {
 			t.Errorf("%+v: %v", c, err)
 		}

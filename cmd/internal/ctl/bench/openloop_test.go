@@ -52,7 +52,9 @@ func TestKVCountsMissedOperations(t *testing.T) {
 				n.refuse = func(string, int) int { hold(); return 0 }
 			}
 			k := KV{
-				Load:        Load{Workers: 1, Duration: end, Rate: 40},
+				Workers:     1,
+				Duration:    end,
+				Rate:        40,
 				WriteShare:  share,
 				Keys:        5,
 				ValueBytes:  64,

@@ -253,7 +253,7 @@ func (s SearchTexts) queries() (queries [][]string) {
 // as they are.
 func plainWords(text string) []string {
 	var words []string
-	for _, word := range strings.Fields(strings.ToLower(text)) {
+	for word := range strings.FieldsSeq(strings.ToLower(text)) {
 		word = strings.Trim(word, `.,;:!?()"'`)
 		special := strings.ContainsFunc(word, func(r rune) bool { return !unicode.IsLetter(r) })
 		if word != "" && !special && !slices.Contains(words, word) {

@@ -13,7 +13,7 @@ import (
 
 func searchVectors() SearchVectors {
 	return SearchVectors{
-		Search: Search{Clients: []int{2}, Duration: time.Millisecond, Writers: 2, Target: Target{Seed: 7}},
+		Clients: []int{2}, Duration: time.Millisecond, Writers: 2, Seed: 7,
 		Owners: []OwnerGroup{{Owners: 4, Vectors: 25}, {Owners: 1, Vectors: 50}}, Dimension: 16, Snippets: 10, Changes: 0.3,
 	}
 }

@@ -139,7 +139,7 @@ func (c *nodeCheck) fault(doc *wire.Document, n int64) string {
 // listing lists the run's documents and looks for missing, duplicated and unknown ones.
 func (c *nodeCheck) listing(ctx context.Context) error {
 	seen := map[string]int{}
-	query := client.ListQuery{Filter: client.Filter{Owner: c.owner()}, Limit: 1000}
+	query := client.ListQuery{Owner: c.owner(), Limit: 1000}
 	for {
 		page, _, err := c.cl.ListDocuments(ctx, c.collection, query, c.opts...)
 		if err != nil {

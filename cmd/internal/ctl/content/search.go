@@ -262,7 +262,7 @@ func whyNoHits(
 	opts []client.ReadOption,
 ) (reasons []string) {
 	if len(in.Filter) > 0 && len(in.Owners.Items()) < 2 && found.Warning == "" {
-		query := client.ListQuery{Filter: client.Filter{Match: string(in.Filter)}, Limit: 1}
+		query := client.ListQuery{Match: string(in.Filter), Limit: 1}
 		if len(in.Owners.Items()) == 1 {
 			query.Owner = &in.Owners.Items()[0]
 		}

@@ -91,7 +91,7 @@ func readOwnersBacklog(ctx context.Context, cl *client.Client, collection string
 	case c.Embedder == "" && found.Unembedded > 0:
 		return nil, ErrNoEmbedder
 	}
-	return &Backlog{Embedding: wire.Embedding{Pending: found.Unembedded}, ofOwner: true}, nil
+	return &Backlog{Pending: found.Unembedded, ofOwner: true}, nil
 }
 
 // addLeaders adds what only the leaders know: how many texts the embedder has refused, and its error.

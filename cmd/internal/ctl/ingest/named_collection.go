@@ -53,9 +53,9 @@ func (c *runCollection) List(ctx context.Context, filter []byte, owner snippet.O
 	if err := c.probe(ctx); err != nil || c.isEmpty {
 		return err
 	}
-	query := client.ListQuery{Limit: snippet.MaxPage, WithSavedAt: true}
-	query.Match = string(filter)
-	query.Owner = files.OptionalOwner(owner).OrAny()
+	query := client.ListQuery{
+		Match: string(filter), Owner: files.OptionalOwner(owner).OrAny(), Limit: snippet.MaxPage, WithSavedAt: true,
+	}
 	return c.list(ctx, query, func(doc *wire.Document) { c.pass(doc, use) })
 }
 

@@ -177,7 +177,7 @@ func Start(o Options) *Runner {
 			Name: "snipdb_backup_checked_timestamp_seconds",
 			Help: "When this node last counted the incomplete backups; 0: never.",
 		}),
-		newest: &task{BackupTask: wire.BackupTask{Node: o.NodeID, Status: wire.BackupNone}},
+		newest: &task{Node: o.NodeID, Status: wire.BackupNone},
 	}
 	metrics.NewGauge(prometheus.GaugeOpts{
 		Name: "snipdb_backup_scheduled",
@@ -297,13 +297,14 @@ func (b *Runner) notePruning() {
 }
 
 func (b *Runner) newTask(in wire.BackupInput, requested bool) *task {
-	return &task{requested: requested, BackupTask: wire.BackupTask{
-		Node:    b.node,
-		Status:  wire.BackupRunning,
-		Action:  in.Action,
-		To:      Redact(in.To),
-		Started: &wire.Time{Time: b.now()},
-	}}
+	return &task{
+		requested: requested,
+		Node:      b.node,
+		Status:    wire.BackupRunning,
+		Action:    in.Action,
+		To:        Redact(in.To),
+		Started:   &wire.Time{Time: b.now()},
+	}
 }
 
 // run runs a task in the background.

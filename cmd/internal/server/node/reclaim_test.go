@@ -11,7 +11,7 @@ import (
 func TestBetterProspectsEndTheLongestBackoff(t *testing.T) {
 	const mib = 1 << 20
 	const changeAt = 30*time.Minute + time.Second
-	earlier := prospects{ReclaimOutlook: storage.ReclaimOutlook{Waste: 100 * mib, Left: 40 * mib, Threshold: 64 * mib}}
+	earlier := prospects{Waste: 100 * mib, Left: 40 * mib, Threshold: 64 * mib}
 	for name, row := range map[string]struct {
 		change func(p *prospects)
 		ends   bool

@@ -58,7 +58,7 @@ func TestPointInTimeBetweenTwoLeaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := &backup.Backup{Manifest: backup.Manifest{Taken: at(0), Index: 10}, Log: []backup.Part{part}}
+	found := &backup.Backup{Taken: at(0), Index: 10, Log: []backup.Part{part}}
 	for second, want := range map[int]uint64{1: 11, 10: 12, 20: 13, 25: 14} {
 		dir, err := datadir.Open(t.TempDir())
 		if err != nil {

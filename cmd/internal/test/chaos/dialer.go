@@ -86,11 +86,12 @@ func socketInode(local, remote netip.AddrPort) (uint32, error) {
 		States                          uint32
 		id
 	}{
-		NlMsghdr: unix.NlMsghdr{Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST},
+		Type:     unix.SOCK_DIAG_BY_FAMILY,
+		Flags:    unix.NLM_F_REQUEST,
 		Family:   unix.AF_INET,
 		Protocol: unix.IPPROTO_TCP,
 		States:   ^uint32(0),
-		id:       id{Cookie: [2]uint32{^uint32(0), ^uint32(0)}}, // any
+		Cookie:   [2]uint32{^uint32(0), ^uint32(0)}, // any
 	}
 	binary.BigEndian.PutUint16(request.LocalPort[:], local.Port())
 	binary.BigEndian.PutUint16(request.RemotePort[:], remote.Port())

@@ -65,8 +65,7 @@ func (a *Agent) observe(ctx context.Context) (m memory, violation, _ error) {
 		views["a search"] = append(views["a search"], hit.ID)
 	}
 	if !a.OnlyAgentCalls {
-		query := client.ListQuery{Limit: snippet.MaxPage}
-		query.Owner = a.Owner.OrAny()
+		query := client.ListQuery{Limit: snippet.MaxPage, Owner: a.Owner.OrAny()}
 		listed, _, err := a.Client.ListDocuments(ctx, a.Collection, query, fresh)
 		if err != nil {
 			return nil, nil, err

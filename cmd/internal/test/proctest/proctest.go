@@ -278,14 +278,15 @@ func (c *Cluster) AddShard(name string, nodes int) []*Node {
 // StartShard starts the nodes of a new shard. Unlike AddShard, it doesn't wait until the shard has joined.
 func (c *Cluster) StartShard(name string, nodes int) (shard []*Node) {
 	c.tb.Helper()
-	join := c.join
+	var join strings.Builder
+	join.WriteString(c.join)
 	for i := range nodes {
 		n := c.newNode(fmt.Sprintf("%s%d", name, i+1))
 		shard = append(shard, n)
-		join += "," + n.URL
+		join.WriteString("," + n.URL)
 	}
 	for _, n := range shard {
-		n.extra = []string{"--shard", name, "--bootstrap-expect", fmt.Sprint(nodes), "--join", join}
+		n.extra = []string{"--shard", name, "--bootstrap-expect", fmt.Sprint(nodes), "--join", join.String()}
 		n.Start()
 	}
 	return shard

@@ -95,7 +95,7 @@ func dockerIgnore(t *testing.T) (isIgnored func(file string) bool) {
 	}
 	var rules []rule
 	toRegexp := strings.NewReplacer("**/", "(.*/)?", "*", "[^/]*", ".", `\.`)
-	for _, line := range strings.Split(read(t, ".dockerignore"), "\n") {
+	for line := range strings.SplitSeq(read(t, ".dockerignore"), "\n") {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}

@@ -336,7 +336,7 @@ func TestHistories(t *testing.T) {
 			note(found)
 			_, found = CheckPairs(s.ops)
 			note(found)
-			for _, name := range strings.Fields(h.broken) {
+			for name := range strings.FieldsSeq(h.broken) {
 				if !got[name] {
 					t.Errorf("the checker %q does not report it; these do: %v", name, got)
 				}

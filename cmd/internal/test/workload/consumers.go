@@ -282,7 +282,7 @@ func (c *consumer) readToEnd(ctx context.Context, cursor string) (changes []wire
 
 // list reads what the mirror should have.
 func (c *consumer) list(ctx context.Context, withSnippets bool) (documentSet, error) {
-	q := client.ListQuery{Filter: client.Filter{Owner: c.owner.OrAny()}, WithSnippets: withSnippets}
+	q := client.ListQuery{Owner: c.owner.OrAny(), WithSnippets: withSnippets}
 	return c.load.listAll(ctx, c.collection, q)
 }
 

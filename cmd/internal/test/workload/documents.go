@@ -179,7 +179,7 @@ func (w *worker) pairRead() {
 		look = func(o *Op, do readCall) { w.readAt(client.Linearizable(), o, do) }
 	}
 	look(o, func(ctx context.Context, opts []client.ReadOption) (*Seen, client.Meta, error) {
-		query := client.ListQuery{Filter: client.Filter{Owner: &wire.Owner{Type: ownerPair, ID: pair}}}
+		query := client.ListQuery{Owner: &wire.Owner{Type: ownerPair, ID: pair}}
 		if w.load.o.Shards {
 			query = client.ListQuery{Limit: 1000}
 		}

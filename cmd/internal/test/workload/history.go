@@ -155,8 +155,7 @@ func (o *Op) answered(meta client.Meta, err error) {
 		return
 	}
 	o.Error = err.Error()
-	var e *client.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*client.Error](err); ok {
 		o.Code = string(e.Problem.Code)
 		o.Current = e.Problem.CurrentRevision
 		o.Attempts = e.Attempts

@@ -34,7 +34,7 @@ func getLarge(ctx context.Context, c *client.Client, id string, opts ...client.R
 
 func exportLarge(ctx context.Context, c *client.Client, id string, opts ...client.ReadOption) (*wire.Document, error) {
 	var lines bytes.Buffer
-	query := client.ExportQuery{Filter: client.Filter{Owner: largeOwner(id)}}
+	query := client.ExportQuery{Owner: largeOwner(id)}
 	summary, err := c.Export(ctx, collLarge, &lines, query, opts...)
 	if err != nil {
 		return nil, err

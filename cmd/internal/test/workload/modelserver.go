@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -50,13 +51,14 @@ func ServeModels(tb testing.TB) []string {
 	server.Config.SetKeepAlivesEnabled(false) // a node's idle connections would look like leaks
 	server.Start()
 	tb.Cleanup(server.Close)
-	config := "embedders:\n"
+	var config strings.Builder
+	config.WriteString("embedders:\n")
 	for _, name := range modelNames {
-		config += fmt.Sprintf("  %s: {url: %+q, model: %s, dimensions: %d, batch: 4, concurrency: 1}\n",
+		fmt.Fprintf(&config, "  %s: {url: %+q, model: %s, dimensions: %d, batch: 4, concurrency: 1}\n",
 			name, server.URL+"/v1/embeddings", name, modelDimension)
 	}
 	file := filepath.Join(tb.TempDir(), "snipdb.yaml")
-	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(config.String()), 0o600); err != nil {
 		tb.Fatal(err)
 	}
 	return []string{"--config", file}

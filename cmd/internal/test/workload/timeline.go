@@ -154,11 +154,11 @@ type writer struct {
 func (t *timeline) writers(f field, value string, rev uint64, read *Op) (found []writer) {
 	last := uint64(0)
 	writes := t.upTo(rev)
-	for i := len(writes) - 1; i >= 0; i-- {
-		if made, sets := writes[i].sets(f); sets {
-			last = writes[i].Index
-			if made == value && !writes[i].deletes() {
-				found = append(found, writer{writes[i], last, last, false})
+	for _, write := range slices.Backward(writes) {
+		if made, sets := write.sets(f); sets {
+			last = write.Index
+			if made == value && !write.deletes() {
+				found = append(found, writer{write, last, last, false})
 			}
 			break
 		}
@@ -246,9 +246,9 @@ func (t *timeline) explainFields(o, last *Op) string {
 // lastSetter names the last acknowledged write that sets a field.
 func (t *timeline) lastSetter(f field, rev uint64) string {
 	writes := t.upTo(rev)
-	for i := len(writes) - 1; i >= 0; i-- {
-		if _, sets := writes[i].sets(f); sets {
-			return fmt.Sprintf("%s %s at %d", writes[i].Kind, writes[i].Token, writes[i].Index)
+	for _, write := range slices.Backward(writes) {
+		if _, sets := write.sets(f); sets {
+			return fmt.Sprintf("%s %s at %d", write.Kind, write.Token, write.Index)
 		}
 	}
 	return "no write"

@@ -157,9 +157,11 @@ func ConvertLinked(page string, r report.Remarks, files LinkedFiles) (markup.Doc
 			r.LeaveOut("scripts", 1)
 		}
 	}
-	c := cleaner{Remarks: r, files: files, metadata: map[string]string{}}
-	c.landmarks = findLandmarks(root)
-	c.cascade = cascade{sheets: styleSheets(root, files)}
+	c := cleaner{
+		Remarks: r, files: files, metadata: map[string]string{},
+		landmarks: findLandmarks(root),
+		cascade:   cascade{sheets: styleSheets(root, files)},
+	}
 	c.children(root, ancestry{})
 	if c.made > limit.MaxMade {
 		return markup.Document{}, limit.ErrTooMuchText

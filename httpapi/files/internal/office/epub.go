@@ -35,10 +35,10 @@ func ReadEPUB(c *Container, encoding string) (markup.Document, error) {
 		}
 	}
 	b := &book{
-		officeWriter: officeWriter{Container: c},
-		encoding:     encoding,
-		sheets:       map[string]html.StyleSheet{},
-		drawings:     map[string]string{},
+		Container: c,
+		encoding:  encoding,
+		sheets:    map[string]html.StyleSheet{},
+		drawings:  map[string]string{},
 	}
 	for e := range c.elements(root, "itemref") {
 		switch part := chapters[e.attr("idref")]; {

@@ -372,21 +372,22 @@ func showDecimal(tokens []formatToken, n float64, grouped bool) string {
 	for at := len(whole) - 3; grouped && at > 0; at -= 3 {
 		whole = whole[:at] + "," + whole[at:]
 	}
-	text := fillIn(before, whole)
+	var text strings.Builder
+	text.WriteString(fillIn(before, whole))
 	if placeholders(before) == 0 && placeholders(after) > 0 { // .00 shows the whole part all the same
-		text += whole
+		text.WriteString(whole)
 	}
 	fraction = strings.TrimRight(fraction, "0")
 	for _, t := range after {
 		switch {
 		case t.isPlaceholder() && fraction != "":
-			text += fraction[:1]
+			text.WriteString(fraction[:1])
 			fraction = fraction[1:]
 		case !t.isPlaceholder() || t.kind == '0':
-			text += t.text
+			text.WriteString(t.text)
 		}
 	}
-	return text
+	return text.String()
 }
 
 // showScientific formats a number like 1.23E+04. If the format has several digits before the point, the exponent is a
@@ -419,13 +420,13 @@ func showFraction(left, right []formatToken, n float64) string {
 		start--
 	}
 	end := 0 // of the denominator
-	written := ""
+	var written strings.Builder
 	for end < len(right) && len(right[end].text) == 1 && strings.Contains("0123456789#?", right[end].text) {
-		written += right[end].text
+		written.WriteString(right[end].text)
 		end++
 	}
 	whole, part := math.Modf(n)
-	denominator, _ := strconv.ParseFloat(written, 32)
+	denominator, _ := strconv.ParseFloat(written.String(), 32)
 	if denominator < 1 || math.IsInf(denominator, 0) {
 		// Unlike ?/8, this format leaves the denominator open. Take the smallest of those that come closest.
 		distance := func(d float64) float64 { return math.Abs(part - math.Round(part*d)/d) }

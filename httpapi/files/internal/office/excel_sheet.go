@@ -279,11 +279,12 @@ func (s *Sheet) readBoxes(part string) {
 		offsets := min(anchor[3], rowHeight) + min(anchor[7], rowHeight)
 		row := (top+bottom+offsets/rowHeight)/2 + 1 // the anchor counts from 0
 		column := min(anchor[0], limit.MaxTableColumns-1)
-		text := markup.CheckBox(strings.TrimSpace(data.child("Checked").content()) == "1")
+		var text strings.Builder
+		text.WriteString(markup.CheckBox(strings.TrimSpace(data.child("Checked").content()) == "1"))
 		for _, font := range shape.child("textbox").all("font") {
-			text += " " + font.content()
+			text.WriteString(" " + font.content())
 		}
-		s.boxes[row] = append(s.boxes[row], placedBox{column, markup.OneLine(text)})
+		s.boxes[row] = append(s.boxes[row], placedBox{column, markup.OneLine(text.String())})
 	}
 }
 

@@ -24,7 +24,7 @@ type wordReader struct {
 func ReadWord(c *Container) (markup.Document, error) {
 	main := c.mainPart()
 	links := c.links(main)
-	r := &wordReader{officeWriter: officeWriter{Container: c}, links: linksByID(links), sequences: map[string]int{}}
+	r := &wordReader{Container: c, links: linksByID(links), sequences: map[string]int{}}
 	r.styles = c.wordStyles(links)
 	r.numbering = newWordNumbering(c.optional(c.firstLinked(links, "numbering"), "numbering"), r.styles)
 	r.notes = newNoteSeries(c.optional(c.firstLinked(links, "settings"), "settings"))

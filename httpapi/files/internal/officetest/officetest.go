@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"strings"
 	"testing"
 )
 
@@ -32,10 +33,11 @@ func ZipOf(tb testing.TB, files ...string) string {
 
 // Relationships returns a part with relationships, given as pairs of kind and target. Their ids are r1, r2 and so on.
 func Relationships(pairs ...string) string {
-	out := "<Relationships>"
+	var out strings.Builder
+	out.WriteString("<Relationships>")
 	for i := 0; i < len(pairs); i += 2 {
-		out += fmt.Sprintf(`<Relationship Id="r%d" Type="http://example.org/%s" Target="%s"/>`,
+		fmt.Fprintf(&out, `<Relationship Id="r%d" Type="http://example.org/%s" Target="%s"/>`,
 			i/2+1, pairs[i], pairs[i+1])
 	}
-	return out + "</Relationships>"
+	return out.String() + "</Relationships>"
 }

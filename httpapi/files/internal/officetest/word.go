@@ -35,15 +35,15 @@ func WordLine(runs ...string) string { return "<w:p>" + strings.Join(runs, "") +
 
 // MathOf returns an element of an equation. Its arguments are pairs of name and content.
 func MathOf(name string, arguments ...string) string {
-	out := ""
+	var out strings.Builder
 	for i := 0; i < len(arguments); i += 2 {
 		content := arguments[i+1]
 		if !strings.HasPrefix(content, "<") {
 			content = "<m:r><m:t>" + content + "</m:t></m:r>"
 		}
-		out += "<m:" + arguments[i] + ">" + content + "</m:" + arguments[i] + ">"
+		out.WriteString("<m:" + arguments[i] + ">" + content + "</m:" + arguments[i] + ">")
 	}
-	return "<m:" + name + ">" + out + "</m:" + name + ">"
+	return "<m:" + name + ">" + out.String() + "</m:" + name + ">"
 }
 
 // NumberedParts returns a Word file with this body, numbered lists and headings, and the link "web".

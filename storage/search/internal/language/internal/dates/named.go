@@ -66,7 +66,7 @@ func mayName(text string, m time.Month) bool {
 
 // read takes the day and the year from the words around the name of a month.
 func (t *text) read(name monthName, first, end int) reading {
-	r := reading{Date: Date{Month: name.month}, name: name, first: first, end: end, monthAt: first}
+	r := reading{Month: name.month, name: name, first: first, end: end, monthAt: first}
 	before, after, _ := strings.Cut(name.order, "M")
 	for _, field := range slices.Backward([]byte(before)) {
 		if i := t.skipFiller(name.language, r.first-1, -1); r.take(field, t.key(i), i) {

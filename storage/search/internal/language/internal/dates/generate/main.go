@@ -122,11 +122,11 @@ var (
 func printLanguage(code string, calendars []calendar) {
 	base := calendars[0]
 	fields := literal.ReplaceAllString(base.DateFormats.Long, "")
-	order := ""
+	var order strings.Builder
 	for _, letters := range field.FindAllString(fields, -1) {
-		order += strings.ReplaceAll(letters[:1], "L", "M")
+		order.WriteString(strings.ReplaceAll(letters[:1], "L", "M"))
 	}
-	fmt.Printf("\n[%s]\norder %s\n", code, order)
+	fmt.Printf("\n[%s]\norder %s\n", code, order.String())
 	if strings.Contains(fields, "d.") {
 		fmt.Println("dot")
 	}
