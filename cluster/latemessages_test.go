@@ -220,7 +220,8 @@ func TestALogThatConflictsWithTheSnapshotIsNoticed(t *testing.T) {
 	must(t, err)
 
 	c.net.isolate(old.id, false)
-	waitFor(t, "it catches up, or asks for a restart", func() bool { return fatal.Load() || old.sm.title("d") == "after" })
+	waitFor(t, "it catches up, or asks for a restart",
+		func() bool { return fatal.Load() || old.sm.title("d") == "after" })
 	c.kill(next) // or the cleanup would wait, as in TestFiveVotersElectOneSuccessor
 }
 

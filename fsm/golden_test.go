@@ -39,7 +39,9 @@ func goldenEntries() [][]*command.Command {
 		{mutation(deleteSnip("d", 1))},
 		{keyed("k4", "r4", batchOf(putDoc("x"), in("n", putDoc("y")), deleteDoc("x")))},
 		{keyed("k5", "r5", batchOf(putDoc("x"), deleteDoc("nothing")))},
-		{mutation(in("n", putColl(&command.PutCollection{Dimension: proto.Uint32(8), Metric: new("dot"), Analyzer: new("english"), Reindex: true})))},
+		{mutation(in("n", putColl(&command.PutCollection{
+			Dimension: proto.Uint32(8), Metric: new("dot"), Analyzer: new("english"), Reindex: true,
+		})))},
 		{mutation(putColl(&command.PutCollection{Dimension: proto.Uint32(8)}))},
 		{mutation(when(ifRevision(99), deleteDoc("m"))), mutation(ownedDoc("d", "other"))},
 		{mutation(deleteOwner("o"))},

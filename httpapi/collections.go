@@ -134,7 +134,9 @@ func deleteCollection(c *call) (*reply, error) {
 // collectionReply answers with the collection as a write left it.
 func collectionReply(r *command.Result) *reply {
 	coll := r.GetCollection()
-	return &reply{status: transport.AppliedStatus[r.GetOutcome()], body: renderResultCollection(coll), etag: coll.GetRevision()}
+	return &reply{
+		status: transport.AppliedStatus[r.GetOutcome()], body: renderResultCollection(coll), etag: coll.GetRevision(),
+	}
 }
 
 func getCollection(c *call, v View) (*reply, error) {

@@ -20,7 +20,8 @@ func TestQdrantCountsReadOnlyTheOddPoints(t *testing.T) {
 	}
 	var points []string
 	for i := range 300 {
-		payload := fmt.Sprintf(`{"user":"u%d","n":%d,"m":{"source":"s%d","n":%[2]d},"at":"2024-03-01T00:00:0%[2]d%[4]s"}`,
+		payload := fmt.Sprintf(
+			`{"user":"u%d","n":%d,"m":{"source":"s%d","n":%[2]d},"at":"2024-03-01T00:00:0%[2]d%[4]s"}`,
 			i%2, i%10, i%3, []string{"Z", "", ".5+00:00"}[i%3])
 		if i < len(odd) {
 			payload = odd[i]

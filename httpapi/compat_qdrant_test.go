@@ -69,7 +69,8 @@ func manyPoints(n, textBytes int) string {
 func TestQdrantComparesTimesInMicroseconds(t *testing.T) {
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)
-	n.result(t, "PUT", pointsPath, `{"points":[{"id":1,"vector":[1,0],"payload":{"at":"2026-01-01T00:00:00.1234567Z"}}]}`)
+	n.result(t, "PUT", pointsPath,
+		`{"points":[{"id":1,"vector":[1,0],"payload":{"at":"2026-01-01T00:00:00.1234567Z"}}]}`)
 	for bound, want := range map[string]int{"gt": 0, "lte": 1, "gte": 1, "lt": 0} {
 		for _, fraction := range []string{"123456", "1234569"} {
 			filter := fmt.Sprintf(`{"must":{"key":"at","range":{%q:"2026-01-01T00:00:00.%sZ"}}}`, bound, fraction)

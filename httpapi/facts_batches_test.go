@@ -102,7 +102,8 @@ func TestALongHistoryIsErasedWhicheverCommandHasFailed(t *testing.T) {
 				first := n.do(t, "POST", forgetPath, forgetHead, key...)
 				left.Store(0)
 				hasChanged := n.permanentDocuments(t) != longHistory
-				if saysSo := !strings.Contains(string(first.body), `"not_applied"`); first.status == 200 || saysSo != hasChanged {
+				saysSo := !strings.Contains(string(first.body), `"not_applied"`)
+				if first.status == 200 || saysSo != hasChanged {
 					t.Errorf("command %d failed, changed = %v, and the response is %s", failing, hasChanged, first.body)
 				}
 				if finisher == "a retry" || !hasChanged {

@@ -259,8 +259,8 @@ type tripModel struct {
 	random *rand.Rand
 	// days has the lifetimes of the current facts.
 	days map[string]int
-	// waitsFor maps a permanent fact to the current fact after which it returns. A temporary fact is replaced only by one
-	// that lasts as long; package facttest has the other cases.
+	// waitsFor maps a permanent fact to the current fact after which it returns. A temporary fact is replaced only by
+	// one that lasts as long; package facttest has the other cases.
 	waitsFor map[string]string
 	// stored has all versions, as the node has listed them after the last call.
 	stored map[string]wire.Fact

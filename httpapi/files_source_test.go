@@ -289,10 +289,13 @@ func TestAnUploadedTextCitesOnlyTrueLines(t *testing.T) {
 	n.upload(t, "name=a.md", "# Rent\n\nowed\n\n# Notice\n\nnotice\n")
 	var doc wire.Document
 	n.want(t, 200, &doc, "GET", "/v1/collections/c/docs/a.md", "")
-	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/copy", `{"content":"summary","metadata":`+string(doc.Metadata)+`}`)
+	n.want(t, 201, nil, "PUT", "/v1/collections/c/docs/copy",
+		`{"content":"summary","metadata":`+string(doc.Metadata)+`}`)
 	n.want(t, 204, nil, "DELETE", "/v1/collections/c/docs/a.md/snippets/1", "")
 	n.want(t, 200, nil, "POST", "/v1/collections/c/docs/a.md/snippets", `{"content":"pets"}`)
-	for text, want := range map[string]wire.Hit{"owed": {File: "a.md", Line: 3}, "pets": {File: "a.md"}, "summary": {}} {
+	for text, want := range map[string]wire.Hit{
+		"owed": {File: "a.md", Line: 3}, "pets": {File: "a.md"}, "summary": {},
+	} {
 		var found wire.SearchResult
 		n.want(t, 200, &found, "POST", "/v1/collections/c/search", `{"text":"`+text+`"}`)
 		if hit := found.Hits[0]; hit.File != want.File || hit.Line != want.Line {

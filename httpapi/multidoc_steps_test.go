@@ -223,7 +223,8 @@ func TestASyncKeepsTheDocumentsThatChangeBeforeItDeletesThem(t *testing.T) {
 		return nil
 	}
 	var got wire.SyncResult
-	n.want(t, 200, &got, "POST", "/v1/collections/c/sync"+ofAna+"&source=rows", `{"files":[],"delete":true,"force":true}`)
+	n.want(t, 200, &got, "POST", "/v1/collections/c/sync"+ofAna+"&source=rows",
+		`{"files":[],"delete":true,"force":true}`)
 	if got.Deleted != 9 {
 		t.Errorf("the result is %+v", got)
 	}

@@ -32,11 +32,13 @@ var keyedRequests = map[string][]keyedRequest{
 	"PUT /docs/:id/snippets/:index":    {{"/docs/d/snippets/0", `{"content":"first"}`}},
 	"PATCH /docs/:id/snippets/:index":  {{"/docs/d/snippets/0", `{"content":"first"}`}},
 	"DELETE /docs/:id/snippets/:index": {{"/docs/d/snippets/0", ""}},
-	"POST /batch":                      {{"/batch", `{"operations":[{"op":"delete_doc","id":"later","missing_ok":true}]}`}},
-	"POST /patch":                      {{"/patch", `{"filter":{"format":"markdown"},"metadata":{"first":1}}`}},
-	"POST /delete":                     {{"/delete", `{"ids":["d","later"]}`}},
-	"POST /remember":                   {{"/remember", `{"id":"d","text":"first"}`}},
-	"POST /forget":                     {{"/forget", `{"ids":["d","later"]}`}},
+	"POST /batch": {
+		{"/batch", `{"operations":[{"op":"delete_doc","id":"later","missing_ok":true}]}`},
+	},
+	"POST /patch":    {{"/patch", `{"filter":{"format":"markdown"},"metadata":{"first":1}}`}},
+	"POST /delete":   {{"/delete", `{"ids":["d","later"]}`}},
+	"POST /remember": {{"/remember", `{"id":"d","text":"first"}`}},
+	"POST /forget":   {{"/forget", `{"ids":["d","later"]}`}},
 	"POST /files": {
 		{"/files" + wikiFile + "a.md", "first"},
 		{"/files" + wikiFile + "a.md", "earlier"},

@@ -82,7 +82,8 @@ func TestSignaturesOfLongTextsStayBelowTheirLimit(t *testing.T) {
 	})
 	held := uint64(0)
 	eventually(t, "a signature block", func() bool {
-		if got := find(t, db, snippet.Search{Text: `+"one two"`, Syntax: snippet.Operators, Limit: 1000}); len(got) != documents/2 {
+		phrase := snippet.Search{Text: `+"one two"`, Syntax: snippet.Operators, Limit: 1000}
+		if got := find(t, db, phrase); len(got) != documents/2 {
 			t.Fatalf("%d documents have the phrase, want %d", len(got), documents/2)
 		}
 		held = db.words.Stats().WordCacheBytes

@@ -331,7 +331,8 @@ func TestAnAsideAboutTimeBuriesNoBetterDocument(t *testing.T) {
 		{"an equal page", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68)}},
 		{"an equal page beside turns", aside, "new", []memory{fact("new", newDay, answer+" Enjoy it.", 0.68), thanks}},
 		{"a page with the whole topic", "Who took parental leave last week?", "new", []memory{
-			fact("new", newDay, "After the release and a short trip to Rome, Kim took parental leave for a month.", 0.5),
+			fact("new", newDay,
+				"After the release and a short trip to Rome, Kim took parental leave for a month.", 0.5),
 			fact("short", 10, "Lee took parental leave.", 0.8),
 		}},
 		{"no topic", "What was parental last week?", "new", weakerPage},
@@ -345,16 +346,20 @@ func TestAnAsideAboutTimeBuriesNoBetterDocument(t *testing.T) {
 		{"a full stop within the date", "Am 8. Juli 1970 parental?", "new", weakerPage},
 		{"a fact", aside, "new", []memory{remembered(fact("new", newDay, weaker, 0.4))}},
 		{"a role's turn", aside, "new", []memory{fact("new", newDay, "User: "+weaker, 0.4)}},
-		{"a speaker's turn", aside, "new", []memory{chat("new", newDay, []float64{0.4, 0}, "Bo: "+weaker, "Bo: Fine.")}},
+		{"a speaker's turn", aside, "new",
+			[]memory{chat("new", newDay, []float64{0.4, 0}, "Bo: "+weaker, "Bo: Fine.")}},
 	} {
 		all := slices.Concat(unrelatedFacts(5), []memory{fact("old", 10, answer, 0.7)}, c.added)
 		db := storeMemories(t, snippet.Cosine, 1, all...)
 		now := time.UnixMilli(195 * dayMs).UTC()
 		for _, mode := range []snippet.Mode{snippet.ByText, snippet.Hybrid} {
 			for _, userTime := range []time.Time{{}, now} {
-				q := snippet.Search{Text: c.question, Mode: mode, Understand: true, NowMs: now.UnixMilli(), UserTime: userTime}
+				q := snippet.Search{
+					Text: c.question, Mode: mode, Understand: true, NowMs: now.UnixMilli(), UserTime: userTime,
+				}
 				if _, got := recall(t, db, q); got[0] != c.want {
-					t.Errorf("%s, mode %s, the user's time %v: got %v, want %s first", c.name, mode, userTime, got, c.want)
+					t.Errorf("%s, mode %s, the user's time %v: got %v, want %s first",
+						c.name, mode, userTime, got, c.want)
 				}
 			}
 		}

@@ -718,7 +718,8 @@ func TestApproximateSearchAmongOwners(t *testing.T) {
 		}
 		commit(t, db, func(b *Batch) {
 			for _, o := range []int{round % 5, (round + 1) % 5, 7} {
-				putNote(t, b, c, snippet.Document{ID: fmt.Sprint("new", round, "-", o), Owner: owner(o)}, "new", q.Vector)
+				putNote(t, b, c, snippet.Document{ID: fmt.Sprint("new", round, "-", o), Owner: owner(o)},
+					"new", q.Vector)
 				c.Embedded++
 			}
 			must(t, b.PutCollection(c))

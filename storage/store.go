@@ -155,8 +155,8 @@ func (st *Store) checkUnused() error {
 		o.ReadOnly = true
 		db, err := Open(filepath.Join(st.dir, e.Name()), o, st.shared)
 		if err != nil {
-			// Earlier releases created the first database in place, so a crash may have left a part of one. Its creation
-			// ends with a flush of the format row, and nothing is committed before that.
+			// Earlier releases created the first database in place, so a crash may have left a part of one. Its
+			// creation ends with a flush of the format row, and nothing is committed before that.
 			unfinished := errors.Is(err, ErrFormat) || hasNoTables(filepath.Join(st.dir, e.Name()))
 			if unfinished {
 				continue

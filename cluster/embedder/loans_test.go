@@ -57,7 +57,8 @@ func frozen(ctx context.Context, _ []byte) ([]byte, error) {
 // reports returns different texts of an owner, some of which the model can't read.
 func reports(owner string, count int) (texts []string) {
 	for i := range count {
-		texts = append(texts, fmt.Sprintf([]string{"%s: ship %d", "%s:แมว ชอบ กิน ปลา แมว ชอบ กิน ปลา %d"}[i%2], owner, i))
+		format := []string{"%s: ship %d", "%s:แมว ชอบ กิน ปลา แมว ชอบ กิน ปลา %d"}[i%2]
+		texts = append(texts, fmt.Sprintf(format, owner, i))
 	}
 	return texts
 }

@@ -235,7 +235,7 @@ func (m *model) shortTitle(title string) string {
 	return title
 }
 
-// batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that the breaker is closed.
+// batch embeds texts, and reports the outcome to the circuit breaker. The caller has checked that it is closed.
 func (m *model) batch(ctx context.Context, priority bert.Priority, texts []string) ([]snippet.Vector, error) {
 	vectors, err := m.call(ctx, priority, m.Timeout, texts)
 	switch {

@@ -170,8 +170,8 @@ func newDifferential(t *testing.T, names []string, source rand.Source) *differen
 			n.bootstrap()
 			n.intercept, n.replays, n.pollInterval = d.propose, true, 20*time.Millisecond
 			n.stepBytes, n.uncappedKeySteps = 100, true // most documents move alone, and many in chunks
-			// A delayed Prepare keeps its date here, while the clock skips ahead. Its lock would look old at once, and the
-			// next write would be refused instead of waiting for the lock and being compared with the reference.
+			// A delayed Prepare keeps its date here, while the clock skips ahead. Its lock would look old at once, and
+			// the next write would be refused instead of waiting for the lock and being compared with the reference.
 			n.lockTimeout = time.Hour
 			d.mu.Lock()
 			defer d.mu.Unlock()

@@ -103,9 +103,10 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 				{Op: wire.OpPutSnippet, ID: "d", Index: &one, Snippet: &wire.SnippetInput{Content: "x", Vector: wire.Floats{1}}},
 			}))
 		}},
-		{`POST /v1/collections/c/search {"text":"a b","syntax":"plain","limit":1,"vector_base64":"AACAPw=="}`, false, func() (Meta, error) {
-			return metaOnly(cl.Search(ctx, "c", wire.SearchInput{Text: "a b", Vector: wire.Floats{1}, Limit: &one}))
-		}},
+		{`POST /v1/collections/c/search {"text":"a b","syntax":"plain","limit":1,"vector_base64":"AACAPw=="}`,
+			false, func() (Meta, error) {
+				return metaOnly(cl.Search(ctx, "c", wire.SearchInput{Text: "a b", Vector: wire.Floats{1}, Limit: &one}))
+			}},
 		{`POST /v1/collections/c/remember {"text":"a","owner":{"type":"u","id":"1"}}`, true, func() (Meta, error) {
 			in := wire.RememberInput{Text: "a"}
 			return metaOnly(cl.Remember(ctx, "c", in, OwnedBy(&wire.Owner{Type: "u", ID: "1"})))
@@ -127,10 +128,13 @@ func routeCalls(ctx context.Context, cl *Client, node string) []routeCall {
 		{`POST /v1/collections/c/reembed {"embedder":"e"}`, true, func() (Meta, error) {
 			return metaOnly(cl.Reembed(ctx, "c", wire.ReembedInput{Embedder: new("e")}))
 		}},
-		{`POST /v1/collections/c/files?name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`, true, func() (Meta, error) {
-			owner := &wire.Owner{Type: "agent", ID: "a1"}
-			return metaOnly(cl.ImportFile(ctx, "c", File{Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"}}))
-		}},
+		{`POST /v1/collections/c/files?name=a+b.md&owner_id=a1&owner_type=agent&text_fields=x%2Cy # A`,
+			true, func() (Meta, error) {
+				owner := &wire.Owner{Type: "agent", ID: "a1"}
+				return metaOnly(cl.ImportFile(ctx, "c", File{
+					Name: "a b.md", Data: []byte("# A"), Owner: owner, TextFields: []string{"x", "y"},
+				}))
+			}},
 		{`POST /v1/collections/c/sync?source=wiki {"files":[],"delete":true}`, true, func() (Meta, error) {
 			return metaOnly(cl.SyncFolder(ctx, "c", File{Name: "a.md", Source: "wiki"}, wire.SyncInput{Delete: true}))
 		}},

@@ -38,7 +38,8 @@ func (in *input) labels(declared string) textenc.Labels {
 // preview returns the first bytes of a file as text, which may have invalid bytes.
 func (in *input) preview(head []byte) []byte {
 	l := in.labels("")
-	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), cmp.Or(l.Own, l.Declared))) // neither reader can fail
+	// Neither reader can fail.
+	text, _ := io.ReadAll(textenc.Unchecked(bytes.NewReader(head), cmp.Or(l.Own, l.Declared)))
 	return text
 }
 

@@ -90,7 +90,8 @@ func TestWhichEncodingApplies(t *testing.T) {
 		{"a name and an encoded word", "f.eml", "Subject: =?iso-8859-1?q?Gr=FC=DFe?=\n\n" +
 			encoded(t, "koi8-r", "Счёт"), "koi8-r", "Grüße\nСчёт"},
 		{"a name for a mailbox", "f.mbox", "From a\n" + mailPart("text/plain; charset=utf-8", text), "latin-1", text},
-		{"replaced characters in UTF-16", "f.txt", encoded(t, "utf-16le", "\uFEFFa\uFFFD\u0081b"), "", "a\uFFFD\u0081b"},
+		{"replaced characters in UTF-16", "f.txt", encoded(t, "utf-16le", "\uFEFFa\uFFFD\u0081b"),
+			"", "a\uFFFD\u0081b"},
 		{"the name of Windows", "f.txt", encoded(t, "shift_jis", "会議"), "CP932", "会議"},
 		{"the name of Python", "f.txt", encoded(t, "utf-16le", text), "utf_16_le", text},
 		{"XHTML", "f.xhtml", encoded(t, "koi8-r", `<?xml version="1.0" encoding="koi8-r"?><p>Счёт</p>`), "", "Счёт"},

@@ -23,7 +23,8 @@ func TestMarkupIsConverted(t *testing.T) {
 		{"f.html", "<p>sh</p><ac:plain-text-body><![CDATA[# a\nb <c>]]></ac:plain-text-body>",
 			"sh⏎⏎```⏎# a⏎b <c>⏎```"},
 		{"f.eml", mailPart("text/html", "<![CDATA[a > b]]>"), "a > b"},
-		{"f.html", boxes + `is<span class=t>legal</span><span class=t>1</span><span class=t>2</span>.`, "is legal 1 2."},
+		{"f.html", boxes + `is<span class=t>legal</span><span class=t>1</span><span class=t>2</span>.`,
+			"is legal 1 2."},
 		{"f.html", `<span style="display:inline-flex">legal</span>now`, "legal now"},
 		{"f.html", boxes + `<span class=t>S</span><span class=t>M</span>`, "S M"},
 	} {
@@ -36,7 +37,8 @@ func TestMarkupIsConverted(t *testing.T) {
 
 func TestUndeclaredHTMLIsKeptWithANote(t *testing.T) {
 	got, err := ReadFile("f.json", []byte(`[{"text":"<p>x</p>"}]`), Options{})
-	if err != nil || got.Documents[0].Content[0] != "<p>x</p>" || !strings.Contains(fmt.Sprint(got.Notes), "HTML tags") {
+	if err != nil || got.Documents[0].Content[0] != "<p>x</p>" ||
+		!strings.Contains(fmt.Sprint(got.Notes), "HTML tags") {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -25,9 +25,9 @@ type SearchInput struct {
 	// keeps count.
 	Typos *bool `json:"typos,omitempty"`
 	// Understand is true by default: if the text names one speaker of the searched conversations, that speaker's turns
-	// come first. A date in the text acts as around for turns and facts, and decides between other hits that match about
-	// equally well. The embedder gets the text without the speakers' names. A hybrid search also demotes long turns. It
-	// has no effect in the mode vector.
+	// come first. A date in the text acts as around for turns and facts, and decides between other hits that match
+	// about equally well. The embedder gets the text without the speakers' names. A hybrid search also demotes long
+	// turns. It has no effect in the mode vector.
 	Understand *bool `json:"understand,omitempty"`
 	// Mode is text, vector or hybrid. Absent: it follows from the request.
 	Mode string `json:"mode,omitempty"`
@@ -95,8 +95,8 @@ type SearchInput struct {
 // Example is the document of a search by example.
 type Example struct {
 	ID string `json:"id"`
-	// Owner is the document's owner. Without it, the document must belong to the token's owner, or to one of the search's
-	// owners if it has any. If ids are per owner, a search with several owners needs it.
+	// Owner is the document's owner. Without it, the document must belong to the token's owner, or to one of the
+	// search's owners if it has any. If ids are per owner, a search with several owners needs it.
 	Owner *Owner `json:"owner,omitempty"`
 	// Index makes one snippet the example. The whole document is still left out.
 	Index *int `json:"index,omitempty"`

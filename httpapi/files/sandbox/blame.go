@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// When a job doesn't finish, either its input or the node is to blame. Clients retry only in the second case, so a wrong
-// verdict either drops a good file or has a bad one sent for ever.
+// When a job doesn't finish, either its input or the node is to blame. Clients retry only in the second case, so a
+// wrong verdict either drops a good file or has a bad one sent for ever.
 
 // ErrInterrupted means that a job has failed for a reason outside of its input. It may succeed if it is repeated.
 var ErrInterrupted = errors.New("the parser was interrupted")
@@ -71,7 +71,9 @@ func crashError(report string) error {
 // blameMemory turns the error of a job that has run out of ample memory into a fault of its input.
 func (p *Pool) blameMemory(err error) error {
 	if short, ok := errors.AsType[*MemoryError](err); ok && short.Free >= p.options.AmpleMemory {
-		return &InputError{Reason: fmt.Sprintf("parsing it takes more than %d MiB of memory", short.Free>>20), Limit: true}
+		return &InputError{
+			Reason: fmt.Sprintf("parsing it takes more than %d MiB of memory", short.Free>>20), Limit: true,
+		}
 	}
 	return err
 }

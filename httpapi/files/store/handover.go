@@ -234,7 +234,8 @@ func (a *attempt) park(ctx context.Context) error {
 		case refusal != nil && refusal.Reason == Invalid && len(some) > 1:
 			size = len(some) / 2 // the documents may be too large for one write
 		case refusal != nil && !a.file.Handover.isForced:
-			return &FileError{fmt.Errorf("keep its earlier text, which may have moved to another file: %w", refusal.Err)}
+			return &FileError{fmt.Errorf(
+				"keep its earlier text, which may have moved to another file: %w", refusal.Err)}
 		case !outcome.IsReplay:
 			going = going[len(some):]
 		}

@@ -52,7 +52,8 @@ func check(name string, value any, equal bool) error {
 		}
 	}
 	if isEmpty {
-		return fmt.Errorf("%.100q has an empty value, which could select too much: give it a value, or leave it out", name)
+		return fmt.Errorf("%.100q has an empty value, which could select too much: give it a value, or leave it out",
+			name)
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ func (clockOnly) Now() time.Time { return time.UnixMilli(1000) }
 // The successor may be in the shard that is unavailable.
 func TestAPartialSearchIsJudgedWithoutReads(t *testing.T) {
 	hit := func(mark fields) snippet.Hit {
-		return snippet.Hit{Document: snippet.Document{Metadata: encode(fields{replacedByField: "trip", markField: mark})}}
+		metadata := encode(fields{replacedByField: "trip", markField: mark})
+		return snippet.Hit{Document: snippet.Document{Metadata: metadata}}
 	}
 	found := &snippet.SearchResult{MissingShards: []string{"b"}, Hits: []snippet.Hit{
 		hit(fields{"by": "trip", snippet.ReturnsMember: 2000}),

@@ -34,8 +34,8 @@ const ResultsErrors = "errors"
 
 // Limits bound an import.
 type Limits struct {
-	// Window is how many lines of one import are in flight, and WindowBytes how many bytes they have; at least one line.
-	// All imports together propose Window lines at a time, so that they leave room for other writes.
+	// Window is how many lines of one import are in flight, and WindowBytes how many bytes they have; at least one
+	// line. All imports together propose Window lines at a time, so that they leave room for other writes.
 	Window      int
 	WindowBytes int64
 	// MaxLineBytes bounds one line. The stream has no bound.

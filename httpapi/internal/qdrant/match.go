@@ -110,7 +110,8 @@ func (c *compiler) oneOf(ctx context.Context, at string, f *field, values []json
 	case !slices.ContainsFunc(keywords, hasOtherSpellings):
 		out.subset = c.subsetAt(f.target, out.superset)
 	case c.exact && out.superset != nil:
-		out.subset = c.subsetAt(f.target, pushTest(f.target.field, "$exactly", "["+out.superset.list+"]", len(keywords)))
+		out.subset = c.subsetAt(f.target,
+			pushTest(f.target.field, "$exactly", "["+out.superset.list+"]", len(keywords)))
 	}
 	return out, nil
 }

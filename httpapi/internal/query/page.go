@@ -16,8 +16,8 @@ import (
 // as many.
 const firstSpareHits = 32
 
-// findPage returns the hits of a search, before they are reranked. If hits may be dropped, it reads the ranking from the
-// first hit on, because the hits that were dropped from earlier pages shift this page.
+// findPage returns the hits of a search, before they are reranked. If hits may be dropped, it reads the ranking from
+// the first hit on, because the hits that were dropped from earlier pages shift this page.
 func (s *Searcher) findPage(ctx context.Context, p prepared) (Result, error) {
 	q := p.query
 	if p.reranked {

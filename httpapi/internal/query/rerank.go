@@ -100,7 +100,8 @@ func (s *Searcher) reorder(ctx context.Context, r Request, query string, result 
 	hits := result.Hits[:min(RerankDepth, len(result.Hits))]
 	previous, err := s.previousTurns(ctx, r, hits)
 	if err != nil {
-		result.Warn(wire.WarningRerankFailed, "the reranker got some turns without the one before, which could not be read")
+		result.Warn(wire.WarningRerankFailed,
+			"the reranker got some turns without the one before, which could not be read")
 	}
 	var (
 		ranks    []int

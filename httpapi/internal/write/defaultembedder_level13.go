@@ -8,8 +8,8 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-// This file serves a cluster below command.DefaultEmbedderLevel, whose commands can't carry the default embedder. Delete
-// it, with its two calls and Command.AssumeCollection, when command.BaseLevel reaches that level.
+// This file serves a cluster below command.DefaultEmbedderLevel, whose commands can't carry the default embedder.
+// Delete it, with its two calls and Command.AssumeCollection, when command.BaseLevel reaches that level.
 
 // checkAndSetDefaultEmbedder reads whether the command is about to create its collection, and if so sets the default
 // embedder. Another write may create the collection in between, which then gets the embedder too.
@@ -19,8 +19,8 @@ func (o *Operation) checkAndSetDefaultEmbedder(ctx context.Context, p *Proposal)
 		return nil
 	}
 	if mutations[0].GetPutCollection().GetIdsPerOwner() && !takesDefaultEmbedder(mutations[0]) {
-		// The batch creates the collection itself, with ids per owner and its own choice of vectors. If createCollection
-		// came first, the collection would have global ids.
+		// The batch creates the collection itself, with ids per owner and its own choice of vectors. If
+		// createCollection came first, the collection would have global ids.
 		return nil
 	}
 	for i, m := range mutations {

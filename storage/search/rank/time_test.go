@@ -89,7 +89,8 @@ func TestTheBoostWithAndWithoutTheUsersTime(t *testing.T) {
 	for hour, want := range map[int64]string{
 		12: "10.00 10.00", 25: "9.74 6.56", 36: "7.36 2.60", -24: "5.50 2.13", -240: "1.02 1.00",
 	} {
-		got := fmt.Sprintf("%.2f %.2f", boost(&q, hour*hourMs, 0, aroundBoost), boost(&sharp, hour*hourMs, 0, aroundBoost))
+		got := fmt.Sprintf("%.2f %.2f",
+			boost(&q, hour*hourMs, 0, aroundBoost), boost(&sharp, hour*hourMs, 0, aroundBoost))
 		if got != want {
 			t.Errorf("hour %d: the boosts are %s, want %s", hour, got, want)
 		}

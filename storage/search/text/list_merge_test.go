@@ -18,7 +18,10 @@ func TestAMergedListEqualsOneOfAllPostings(t *testing.T) {
 			for number := block * blockSize; number < (block+1)*blockSize; number++ {
 				if n := r.IntN(1000); n < first+second {
 					part := min(n/max(first, 1), 1)
-					p := Posting{Number: number, Count: 1 + r.Uint32N(3+4*uint32(part)), Length: 9 - uint32(part) + r.Uint32N(50)}
+					p := Posting{
+						Number: number, Count: 1 + r.Uint32N(3+4*uint32(part)),
+						Length: 9 - uint32(part) + r.Uint32N(50),
+					}
 					all = append(all, p)
 					parts[part] = append(parts[part], p)
 				}

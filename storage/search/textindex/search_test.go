@@ -112,7 +112,9 @@ func TestPostingsEqualTheTextsWhateverIsCached(t *testing.T) {
 		}
 		// The cached head of the delta must follow the commits.
 		for _, n := range []int{4, deltaStep} {
-			for _, owners := range [][]int{nil, {0}, {secondLarge}, {0, secondLarge}, {0, o.owners[len(o.owners)-600], 17}} {
+			for _, owners := range [][]int{
+				nil, {0}, {secondLarge}, {0, secondLarge}, {0, o.owners[len(o.owners)-600], 17},
+			} {
 				o.check("common", owners...)
 				o.grow(n / 4)
 				o.check("common", owners...)
@@ -191,7 +193,8 @@ func TestLargeOwnersShareTheirDecodedLists(t *testing.T) {
 			var arena text.Arena
 			list, err := part.Postings("all", &arena)
 			if err != nil || list.Len() == 0 || len(arena.Scratch) > 0 {
-				t.Errorf("owners %v, part %d: %d of %d postings are decoded, %v", owners, i, len(arena.Scratch), list.Len(), err)
+				t.Errorf("owners %v, part %d: %d of %d postings are decoded, %v",
+					owners, i, len(arena.Scratch), list.Len(), err)
 			}
 		}
 	}

@@ -324,7 +324,8 @@ func TestApproximateKernelsAgree(t *testing.T) {
 			for _, found := range p.candidates {
 				chunk, i := p.scope.at(found.row)
 				score, _ := q.Quantized(c.vector(chunk.numbers[i]))
-				deviations := math.Abs(float64(found.estimate-p.estimateOf(score))) / float64(found.upper-found.estimate+1e-4)
+				deviations := math.Abs(float64(found.estimate-p.estimateOf(score))) /
+					float64(found.upper-found.estimate+1e-4)
 				if entries++; deviations > 6 {
 					t.Fatalf("%d dimensions, level %d: an estimate is off by %.1f deviations", dim, level, deviations)
 				} else if deviations > 2 {
@@ -558,10 +559,12 @@ func TestRecallOfDotProducts(t *testing.T) {
 			recall, indexed := c.recall(t, c.searches(t, share, 0), 10, 10, Thorough)
 			t.Logf("%s, share %v: the recall is %.3f", name, share, recall)
 			if recall < 0.99 || indexed < 1 {
-				t.Errorf("%s, share %v: the recall is too low, or %.2f of the searches use the index", name, share, indexed)
+				t.Errorf("%s, share %v: the recall is too low, or %.2f of the searches use the index",
+					name, share, indexed)
 			}
 		}
-		if _, indexed := approximate(t, c.search(NewQuery(snippet.Dot, scaled(unit(0), 0)), 0, nil), 10, Thorough); indexed {
+		zero := NewQuery(snippet.Dot, scaled(unit(0), 0))
+		if _, indexed := approximate(t, c.search(zero, 0, nil), 10, Thorough); indexed {
 			t.Errorf("%s: a query of zeros uses the index", name)
 		}
 	}

@@ -97,7 +97,8 @@ a  relevance 0.80
 			wire.Hit{ID: "s1", Index: 2, Owner: &wire.Owner{Type: "user", ID: "ana"}, Content: "Ana: 2**3 is <b>8</b>"},
 			`{"format":7}`, "\ns1  index 2 · owner user/ana · relevance 0.80\n  Ana: 2**3 is <b>8</b>"},
 		"a record": {
-			wire.Hit{ID: "17", File: "cranes.csv", Title: "Crane", Content: strings.Repeat("oil ", 16) + "\nTown: Leeds"},
+			wire.Hit{ID: "17", File: "cranes.csv", Title: "Crane",
+				Content: strings.Repeat("oil ", 16) + "\nTown: Leeds"},
 			`{}`,
 			"\n17  in cranes.csv · relevance 0.80\n  Crane\n " + strings.Repeat(" oil", 12) +
 				"\n  oil oil oil oil\n  Town: Leeds"},

@@ -42,7 +42,8 @@ func TestExactSearchesThatTakeMuchTimeAreNamed(t *testing.T) {
 		`snipdb_storage_vector_exact_scan_ratio{collection="quiet",group="default"}`: 0.1,
 	})
 	if len(checks) != 1 || checks[0].Verdict != Warn || !strings.Contains(checks[0].Found, "busy have taken 60 %") ||
-		!strings.Contains(checks[0].Advice, "busy --approximate") || !strings.Contains(checks[0].Advice, "miss about 1 %") {
+		!strings.Contains(checks[0].Advice, "busy --approximate") ||
+		!strings.Contains(checks[0].Advice, "miss about 1 %") {
 		t.Errorf("got %+v", checks)
 	}
 }

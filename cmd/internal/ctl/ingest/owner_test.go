@@ -42,7 +42,8 @@ func TestAForcedOwnerLeavesOtherOwnersAlone(t *testing.T) {
 
 			f.Write("a.jsonl", exportLine("a", "team", "three")+"\n"+exportLine("a", "guest", "four"))
 			wantText(f.T, importFolder(f, flags...).Messages, "nothing of the file is stored", "collide")
-			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages, "nothing of the file is stored")
+			wantText(f.T, importFolder(f, "--owner", "agent/guest", "--force-owner").Messages,
+				"nothing of the file is stored")
 			wantOwnedTexts(f, want)
 		})
 	}

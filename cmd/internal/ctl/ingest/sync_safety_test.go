@@ -65,7 +65,8 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 			archive.Run("0 29 0 0", "--sync", "--source", f.Dir)
 			f.Has("Note number", 28)
 		})
-		run(fmt.Sprint("an unchanged folder is taken over at its new path on request ", released), func(f *foldertest.Folder) {
+		name := fmt.Sprint("an unchanged folder is taken over at its new path on request ", released)
+		run(name, func(f *foldertest.Folder) {
 			begin(f)
 			f.Patch("drafts/1.md", `{"tag":1}`)
 			archive := f.MoveTo("archive")
@@ -252,7 +253,8 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 
 	// snipctl stores a large file by itself, so it learns of the refusal only after the files before it.
 	for _, filler := range []int{0, 100_000} {
-		run(fmt.Sprint("a missing file keeps its room while its successor is refused ", filler), func(f *foldertest.Folder) {
+		name := fmt.Sprint("a missing file keeps its room while its successor is refused ", filler)
+		run(name, func(f *foldertest.Folder) {
 			f.Write("a.md", salaries, "b.md", pumps, "c.md", "C")
 			f.Run("3 0 0 0", asOwner...)
 			f.Request("PUT", "/docs/z.md", `{"content":"Typed"}`)
@@ -274,7 +276,8 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Run("45 0 45 0", append([]string{"--force"}, asOwner...)...)
 	})
 
-	// The text is too large to share a write with a deletion. The table's rows move until the longer ids fill the quota.
+	// The text is too large to share a write with a deletion. The table's rows move until the longer ids fill the
+	// quota.
 	for name, text := range map[string]string{
 		"a.txt": strings.Repeat(strings.Repeat("-", 900)+" row\n\n", 1800),
 		"a.csv": foldertest.NumberedRows(1, 40),
@@ -445,7 +448,8 @@ func syncScenarios(isUpload bool, run func(name string, test func(f *foldertest.
 		f.Run("5 0 0 0", "--sync")
 		f.AsReleased(isUpload)
 		for _, doc := range f.Documents() {
-			f.Request("PUT", "/docs/"+doc.ID, fmt.Sprintf(`{"content":"Corrected %s","metadata":%s}`, doc.ID, doc.Metadata))
+			f.Request("PUT", "/docs/"+doc.ID,
+				fmt.Sprintf(`{"content":"Corrected %s","metadata":%s}`, doc.ID, doc.Metadata))
 		}
 		f.Run("0 5 0 0", "--sync")
 		f.Has("Corrected", 5)

@@ -23,7 +23,8 @@ func newParser(command []string, limit uint64, governor *memory.Governor) *sandb
 		Memory:     func() int64 { return governor.Free(sandbox.MinMemory) / int64(workers) },
 		FreeMemory: governor.DropCaches,
 		Charge:     governor.Charge,
-		// A node that isn't busy can spare a third of its memory, so waiting is unlikely to help a file that needs more.
+		// A node that isn't busy can spare a third of its memory, so waiting is unlikely to help a file that needs
+		// more.
 		AmpleMemory: min(int64(limit)/3/int64(workers), sandbox.MaxMemory),
 	})
 }

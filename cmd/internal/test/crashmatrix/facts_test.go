@@ -13,8 +13,10 @@ import (
 const smallSettlements = string(failpoint.FactOperations) + "=set(2)"
 
 var (
-	leaderSettles = drive{name: "leader-settles-facts", nodes: 3, args: wholeLog, values: smallSettlements, kill: killSettling}
-	aloneSettles  = drive{name: "single-node-settles-facts", nodes: 1, args: wholeLog, values: smallSettlements, kill: killSettling}
+	leaderSettles = drive{name: "leader-settles-facts", nodes: 3, args: wholeLog, values: smallSettlements,
+		kill: killSettling}
+	aloneSettles = drive{name: "single-node-settles-facts", nodes: 1, args: wholeLog, values: smallSettlements,
+		kill: killSettling}
 )
 
 // killSettling has the leader delete a trip, which has former versions and a home that waits for it. Nobody repeats the
@@ -25,12 +27,15 @@ func killSettling(c *crash) *proctest.Node {
 	last := "home"
 	n.Must(http.StatusOK, http.MethodPost, collection+"/remember", wire.RememberInput{ID: last, Text: last}, nil)
 	for i := range trips {
-		in := wire.RememberInput{ID: fmt.Sprint("trip", i), Text: fmt.Sprint("Trip ", i), Days: 7, Replaces: []string{last}}
+		in := wire.RememberInput{
+			ID: fmt.Sprint("trip", i), Text: fmt.Sprint("Trip ", i), Days: 7, Replaces: []string{last},
+		}
 		n.Must(http.StatusOK, http.MethodPost, collection+"/remember", in, nil)
 		last = in.ID
 	}
 	c.arm(n, c.result.point, c.result.hit)
-	// Only a deletion that has been applied gets to the first point. The second may come before it, for an earlier change.
+	// Only a deletion that has been applied gets to the first point. The second may come before it, for an earlier
+	// change.
 	_, _ = n.Do(c.t.Context(), http.MethodDelete, collection+"/docs/"+last, nil)
 	c.resume = func() {
 		proctest.Eventually(c.t, "the trip's former versions are gone", func() error {

@@ -456,7 +456,9 @@ var mutants = []mutant{
 	{
 		name:   "append.former_leader",
 		breaks: "a former leader sends entries of two leaders' logs in one request (hashicorp/raft #778)",
-		edits:  []edit{replace("cluster/transport.go", "if t.o.Term() > term {", "if t.o.Term() > term && !reached() {")},
+		edits: []edit{
+			replace("cluster/transport.go", "if t.o.Term() > term {", "if t.o.Term() > term && !reached() {"),
+		},
 		checks: []check{unit("cluster", "TestAFormerLeaderSendsNoMixedEntries")},
 	},
 }

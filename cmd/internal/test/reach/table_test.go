@@ -456,7 +456,8 @@ const (
 	langChainOthers = `mget mset yield_keys add_messages create_schema get_time update exists list_keys
 		acreate_schema aget_time aupdate aexists alist_keys adelete_keys`
 	langGraphOthers = `get_tuple list put put_writes copy_thread get_delta_channel_history get_next_version
-		aget_tuple alist aput aput_writes acopy_thread aget_delta_channel_history adelete_thread adelete_for_runs aprune`
+		aget_tuple alist aput aput_writes acopy_thread aget_delta_channel_history adelete_thread adelete_for_runs
+		aprune`
 	snipctlOthers = `collection-create collection-get collection-list collection-update collection-reembed
 		collection-reindex backup bench check completion doctor help limits mcp members purge shards snapshot status
 		token top transfer-leader version wait`

@@ -49,7 +49,8 @@ func withCDATAAsText(page string) string {
 		raw := string(tokens.Raw())
 		if text, ok := strings.CutPrefix(raw, begin); ok {
 			raw = html.EscapeString(strings.TrimSuffix(text, end))
-		} else if name, _ := tokens.TagName(); string(name) == "ac:plain-text-body" && kind != html.SelfClosingTagToken {
+		} else if name, _ := tokens.TagName(); string(name) == "ac:plain-text-body" &&
+			kind != html.SelfClosingTagToken {
 			raw = strings.Replace(raw, string(name), "pre", 1)
 		}
 		out.WriteString(raw)

@@ -13,7 +13,8 @@ type Labels struct {
 	// Own is the encoding that the user has named for this very text.
 	Own string
 	// Shared is the encoding that the user has named for a folder, an archive or a mailbox. It applies to a text that
-	// isn't UTF-8 and declares nothing. If it is UTF-8, it also overrules the declaration of a text that is valid UTF-8.
+	// isn't UTF-8 and declares nothing. If it is UTF-8, it also overrules the declaration of a text that is valid
+	// UTF-8.
 	Shared string
 	// Declared is what the text, or the protocol that brought it, says.
 	Declared string
