@@ -25,7 +25,8 @@ func TestApproximateIsSuggestedWhereItWouldGain(t *testing.T) {
 		{"small in each shard", func(*snippet.Collection) {}, 2, false},
 		{"large in each shard", func(c *snippet.Collection) { c.Embedded *= 2 }, 2, true},
 		{"approximate already", func(c *snippet.Collection) { c.Approximate = true }, 1, false},
-		{"another metric", func(c *snippet.Collection) { c.Metric = snippet.Dot }, 1, false},
+		{"dot", func(c *snippet.Collection) { c.Metric = snippet.Dot }, 1, true},
+		{"euclidean", func(c *snippet.Collection) { c.Metric = snippet.Euclidean }, 1, false},
 		{"few dimensions", func(c *snippet.Collection) { c.Dimension-- }, 1, false},
 	} {
 		c := &snippet.Collection{Metric: snippet.Cosine, Dimension: 64, Embedded: 100_000}
