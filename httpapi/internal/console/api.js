@@ -95,6 +95,13 @@ export class Failure extends Error {
 }
 
 const tokenKey = "snipdb-token";
+const sessionKey = "snipdb-session";
+
+/** The session in which this page was loaded. Each token of a tab begins a new one, and so does the token's end. */
+export const session = sessionStorage.getItem(sessionKey) ?? "first";
+
+/** Whether a session is the tab's present one. @param {unknown} id */
+export const isPresent = (id) => id === (sessionStorage.getItem(sessionKey) ?? "first");
 
 /**
  * What the console knows about its own access. `needed` is set when the node wants a token, or another one.
@@ -110,6 +117,7 @@ export const access = {
   },
   /** @param {string} token */
   set token(token) {
+    sessionStorage.setItem(sessionKey, newKey());
     if (token) sessionStorage.setItem(tokenKey, token);
     else sessionStorage.removeItem(tokenKey);
   },
@@ -208,7 +216,9 @@ function refusal(response, text, token) {
   const detail = problem.detail ?? `The response was ${response.status} ${response.statusText}.`;
   // The console chooses the consistency of its reads itself, so its user can't follow advice about that.
   const forUser = detail.replace(/\s*[,.(][^,.(]*consistency=local[^,.]*/, "");
-  return new Failure(problem.code ?? "unknown", sentence(forUser), { ...problem, status: response.status });
+  // A proxy that reports an error may have passed the request on.
+  const outcome = !problem.code && response.status >= 500 ? "unknown" : problem.outcome;
+  return new Failure(problem.code ?? "unknown", sentence(forUser), { ...problem, outcome, status: response.status });
 }
 
 /**

@@ -1,15 +1,15 @@
 // A collection: its newest documents, or what a search finds in it.
 
-import { at, documentKey, Failure, mayWrite, ownedBy, ownerIn, parse, query } from "./api.js";
+import { at, documentKey, Failure, mayWrite, ownedBy, ownerIn, parse, query, session } from "./api.js";
 import { hasOwnVectors, hasPoints, loadSettings, summary, vectors } from "./collections.js";
 import { h } from "./draw.js";
 import { currentOf, hasLink, headline, isGenerated, loadFacts, loadSuccessors, withHistories } from "./facts.js";
 import * as filters from "./filter.js";
 import { ago, count, counted, dayAt, duration, localNow, nameClass, ownerName } from "./format.js";
-import { address, beginning, excerpts, lifetime, list, tagButtons } from "./hits.js";
+import { address, beginning, excerpts, lastSearches, lifetime, list, tagButtons } from "./hits.js";
 import { hasPassedSince, pollMs, resting } from "./live.js";
 import { parseExactly } from "./metadata.js";
-import { isPoint, noText, payload, pointID, pointName } from "./points.js";
+import { listsPoints, noText, payload, pointID, pointName, shownName, storedID } from "./points.js";
 import { read, sendRead } from "./reads.js";
 import { requestAsCode } from "./request.js";
 import { usage } from "./usage.js";
@@ -37,6 +37,9 @@ const modes = /** @type {Record<string, string>} */ ({
 export function collectionPage(name, params, tools) {
   /** @type {import("./api.js").Collection | undefined} */
   let about;
+  let holdsPoints = false;
+  const isPoint = (/** @type {string} */ id) => holdsPoints && isGenerated(id);
+  const title = shownName(name);
   /** @type {Failure | undefined} */
   let failure;
   let text = "";
@@ -55,10 +58,12 @@ export function collectionPage(name, params, tools) {
   let minRelevance = 0;
   let typos = true;
   let operators = true;
-  /** @type {filters.Condition[]} */
+  /** The conditions of the requests and of the address. @type {filters.Condition[]} */
   let conditions = [];
-  /** The conditions of the last request, as they are in the address. */
-  let applied = "";
+  /** The conditions in the form, which apply once all are complete. @type {filters.Condition[]} */
+  let draft = [];
+  /** Why a condition leaves out documents that seem to match. @type {string[]} */
+  let hints = [];
   let readAt = 0;
   let filtering = false;
   let busy = true;
@@ -81,6 +86,8 @@ export function collectionPage(name, params, tools) {
    * @type {import("./facts.js").Fact[]}
    */
   let successors = [];
+  /** The documents whose id is the text of the search. @type {Document[]} */
+  let named = [];
   /** The offset of the next page of hits. */
   let offset = 0;
   let showsRequest = false;
@@ -101,7 +108,9 @@ export function collectionPage(name, params, tools) {
     minRelevance = Number(next.get("relevance")) || 0;
     typos = next.get("typos") !== "off";
     operators = next.get("operators") !== "off";
-    conditions = filters.parse(next.get("where"));
+    const where = filters.parse(next.get("where"));
+    if (filters.print(where) !== filters.print(conditions)) draft = where;
+    conditions = where;
     filtering ||= conditions.length > 0;
     void load();
   }
@@ -128,11 +137,11 @@ export function collectionPage(name, params, tools) {
 
   /** Searches when the user pauses. All that is typed in one go gets one entry in the history. @param {string} value */
   function typed(value) {
-    if (!typing) history.pushState(null, "", location.hash);
+    if (!typing) history.pushState(session, "", location.hash);
     [text, typing, like, typos, operators] = [value, true, undefined, true, true];
     clearTimeout(typingTimer);
     typingTimer = setTimeout(() => {
-      history.replaceState(null, "", hash());
+      history.replaceState(session, "", hash());
       void load();
     }, debounce);
   }
@@ -145,12 +154,16 @@ export function collectionPage(name, params, tools) {
     const { signal } = request;
     busy = true;
     if (!further) {
-      applied = filters.print(conditions);
+      lastSearches.set(name, hash());
       readAt = Date.now();
     }
     tools.redraw();
     try {
+      const hinting = further ? hints : filters.typeHints(name, conditions, signal);
       await (like || text.trim() ? search(further, signal) : browse(further, signal));
+      const newHints = await hinting;
+      signal.throwIfAborted();
+      hints = newHints;
       failure = undefined;
     } catch (error) {
       if (signal.aborted) return;
@@ -173,6 +186,7 @@ export function collectionPage(name, params, tools) {
       const [asked, first] = await (like ? findSimilar(like, signal) : findText(signal));
       const hasOperators = Boolean(first.required?.length || first.excluded?.length); // recall knows none
       successors = like || hasOperators ? [] : await loadSuccessors(name, { ...asked, text }, first.hits, signal);
+      named = await findByID(signal);
       [sent, response] = [asked, first];
       offset = perPage;
       explained.clear();
@@ -190,6 +204,13 @@ export function collectionPage(name, params, tools) {
     // Metadata keeps all digits of its numbers. Scores must stay numbers that can be computed with.
     const exact = parse(response.text, parseExactly).hits;
     return { ...found, hits: found.hits.map((hit, i) => ({ ...hit, metadata: exact[i].metadata })) };
+  }
+
+  /** The node searches only texts, but a program knows a point by its id. @param {AbortSignal} signal */
+  async function findByID(signal) {
+    const id = like ? undefined : storedID(text.trim());
+    if (!id) return [];
+    return (await read(at(name, "docs") + query({ id, ...ownedBy(filters.owner(conditions)) }), { signal })).items;
   }
 
   /** The fields of every search. */
@@ -240,9 +261,8 @@ export function collectionPage(name, params, tools) {
 
   /** @param {boolean} further @param {AbortSignal} signal */
   async function browse(further, signal) {
-    const where = filters.parse(applied); // the form may have changed since the first page
-    const owner = filters.owner(where);
-    const filter = filters.filter(where);
+    const owner = filters.owner(conditions);
+    const filter = filters.filter(conditions);
     const short = {
       order: "-updated_at",
       limit: perPage,
@@ -279,6 +299,7 @@ export function collectionPage(name, params, tools) {
     const isReplaced = (/** @type {filters.Condition} */ c) =>
       c.field === field && (field === filters.ownerField || (c.is === "eq" && c.value === value));
     conditions = [...conditions.filter((c) => !isReplaced(c)), { field, is: "eq", value }];
+    draft = conditions;
     filtering = true;
     go();
   }
@@ -309,9 +330,11 @@ export function collectionPage(name, params, tools) {
     asking = true;
     try {
       about = await loadSettings(name);
+      holdsPoints = hasPoints(about);
     } catch (error) {
       // The documents below say what is wrong. Asking again after a refusal would only fill the node's log.
       forbidden = error instanceof Failure && error.code === "forbidden";
+      if (forbidden) holdsPoints = await listsPoints(name);
     }
     asking = false;
     tools.redraw();
@@ -321,7 +344,7 @@ export function collectionPage(name, params, tools) {
   async function dropExpired() {
     const listed = () => result?.hits ?? documents;
     const ends = [...listed().map((one) => one.expires_at), ...[...facts.values()].map((fact) => fact.returns_at)];
-    const isIdle = () => !busy && !failure && applied === filters.print(conditions);
+    const isIdle = () => !busy && !failure;
     if (!isIdle() || !ends.some((time) => hasPassedSince(time, readAt))) return;
     const { length } = listed();
     await load();
@@ -352,7 +375,7 @@ export function collectionPage(name, params, tools) {
         value: text,
         dir: "auto",
         placeholder: about && !about.embedder ? "Search by words" : "Search",
-        "aria-label": `Search in ${name}`,
+        "aria-label": `Search in ${title}`,
         autocomplete: "off",
         maxlength: 60000,
         oninput: (event) => typed(event.currentTarget.value),
@@ -396,11 +419,11 @@ export function collectionPage(name, params, tools) {
             "aria-expanded": String(filtering),
             onclick: () => {
               filtering = !filtering;
-              if (filtering && conditions.length === 0) conditions = [{ field: "", is: "eq", value: "" }];
+              if (filtering && draft.length === 0) draft = [{ field: "", is: "eq", value: "" }];
               tools.redraw();
             },
           },
-          filtering ? "Hide filters" : `Filters${applied && ` (${filters.parse(applied).length})`}`,
+          filtering ? "Hide filters" : `Filters${conditions.length > 0 ? ` (${conditions.length})` : ""}`,
         ),
         h(
           "select",
@@ -420,15 +443,18 @@ export function collectionPage(name, params, tools) {
         ),
       ),
       filtering &&
-        filters.form(conditions, [...fields].sort(), (all) => {
-          conditions = all;
-          if (filters.print(all) !== applied && all.every(filters.isComplete)) go();
-          else tools.redraw();
+        filters.form(draft, [...fields].sort(), (all) => {
+          draft = all;
+          tools.redraw();
+          if (!isDraftChanged() || !all.every(filters.isComplete)) return;
+          conditions = filters.parse(filters.print(all)); // without the blank ones
+          go();
         }),
-      !conditions.every(filters.isComplete) &&
-        filters.print(conditions) !== applied &&
+      isDraftChanged() &&
         h("p.hint", { role: "status" }, "The changed filters apply once each has a field and a value."),
     );
+
+  const isDraftChanged = () => filters.print(draft) !== filters.print(conditions);
 
   const mayImport = () => mayWrite(name) && !hasPoints(about);
   /** @type {import("./hits.js").Controls} */
@@ -437,14 +463,14 @@ export function collectionPage(name, params, tools) {
     explained,
     explain,
     similar: (hit) => hash("", hit),
-    isPoint: (id, content) => isPoint(about, id, content),
+    isPoint,
   };
 
   const view = () => [
     h(
       "div.bar",
       null,
-      h("h1", null, name),
+      h("h1", { dir: "auto" }, title),
       mayImport() && h("button", { type: "button", onclick: tools.add }, "Import files"),
     ),
     h("p.sub", null, about && `${summary(about)} · `, owners.button()),
@@ -461,6 +487,7 @@ export function collectionPage(name, params, tools) {
         h("code", null, `snipctl collection update ${name} --approximate`),
       ),
     form(),
+    !failure && hints.map((hint) => h("p.note", null, hint)),
     failure ? trouble(failure) : result ? found(result) : newest(),
     more &&
       !failure &&
@@ -474,6 +501,7 @@ export function collectionPage(name, params, tools) {
   /** @param {SearchResult} response */
   function found(response) {
     const { hits } = response;
+    const hasLinks = successors.length + named.length > 0;
     const number = more ? `The best ${count(hits.length)} hits` : counted(hits.length, "hit");
     return h(
       "section",
@@ -492,7 +520,7 @@ export function collectionPage(name, params, tools) {
         h(
           "p.sub",
           { role: "status" },
-          hits.length + successors.length === 0 ? "Nothing found" : number,
+          hits.length === 0 && !hasLinks ? "Nothing found" : number,
           ` in ${duration(response.took_ms / 1000)}`,
         ),
         h(
@@ -527,7 +555,16 @@ export function collectionPage(name, params, tools) {
           h("a", { href: address(name, fact) }, headline(fact.text) || fact.id),
         ),
       ),
-      hits.length > 0 ? list(name, hits, controls) : successors.length === 0 && h("p.empty", null, advice()),
+      named.map((one) =>
+        h(
+          "p.note.named",
+          { dir: "auto" },
+          "This is the id of ",
+          h("a", { href: address(name, one) }, one.title || (isPoint(one.id) ? pointName(one.id) : "a document")),
+          one.owner && ` of ${ownerName(one.owner)}`,
+        ),
+      ),
+      hits.length > 0 ? list(name, hits, controls) : !hasLinks && h("p.empty", null, advice()),
     );
   }
 
@@ -612,15 +649,15 @@ export function collectionPage(name, params, tools) {
   /** @param {Document} one */
   function row(one) {
     const fact = facts.get(documentKey(one));
-    const point = isPoint(about, one.id, fact?.text);
+    const point = isPoint(one.id);
     const content = point && fact?.text === noText ? "" : (fact?.text ?? "");
-    const title = one.title || headline(content) || (point ? pointName(one.id) : one.id);
+    const label = one.title || headline(content) || (point ? pointName(one.id) : one.id);
     return h(
       "li",
       { key: documentKey(one), class: currentOf(one, facts) ? "former" : "" },
       lifetime(name, one, facts),
-      h("a.hit", { href: address(name, one), dir: "auto", class: nameClass({ id: one.id, title }) }, title),
-      title !== one.id && !isGenerated(one.id) && h("small", null, one.id),
+      h("a.hit", { href: address(name, one), dir: "auto", class: nameClass({ id: one.id, title: label }) }, label),
+      label !== one.id && !isGenerated(one.id) && h("small", null, one.id),
       point && content && h("small", null, pointName(one.id)),
       one.owner && h("small", { dir: "auto" }, ownerName(one.owner)),
       tagButtons(one, narrow),
@@ -635,7 +672,7 @@ export function collectionPage(name, params, tools) {
       return h(
         "div.empty",
         null,
-        h("p", null, h("b", null, `There is no collection “${name}”.`)),
+        h("p", null, h("b", null, `There is no collection “${title}”.`)),
         h(
           "p",
           null,
@@ -654,8 +691,8 @@ export function collectionPage(name, params, tools) {
   }
 
   return {
-    title: name,
-    trail: [h("a", { href: `#/${name}`, "aria-current": "page" }, name)],
+    title,
+    trail: [h("a", { href: `#/${name}`, "aria-current": "page", dir: "auto" }, title)],
     view,
     moved,
     search: () => {

@@ -4,6 +4,7 @@ import { access, ask, at, Failure, mayWrite, query } from "./api.js";
 import { h } from "./draw.js";
 import { bytes, count, counted, span } from "./format.js";
 import { live, pollMs, resting } from "./live.js";
+import { shownName, storedName } from "./points.js";
 import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Collection} Collection */
@@ -134,7 +135,7 @@ export function vectors(one) {
     return h(
       "div.progress",
       null,
-      h("progress", { max: snippets, value: String(done), "aria-label": `Embedding of ${one.name}` }),
+      h("progress", { max: snippets, value: String(done), "aria-label": `Embedding of ${shownName(one.name)}` }),
       h("small", null, embedding.change && "New model: ", `${share} %`, seconds !== undefined && `, ${span(seconds)} left`),
       embedding.error && h("small.problem", null, embedding.error),
     );
@@ -184,8 +185,8 @@ export function list(redraw, add) {
   const view = () => {
     const { all, complete, failure } = collections;
     found = [...all.values()]
-      .filter((one) => one.name.toLowerCase().includes(part))
-      .sort((a, b) => (a.name < b.name ? -1 : 1));
+      .filter(({ name }) => [name, shownName(name)].some((each) => each.toLowerCase().includes(part)))
+      .sort((a, b) => (shownName(a.name) < shownName(b.name) ? -1 : 1));
     const total = complete || all.size > 0 ? count(all.size) : "";
     return h(
       "section",
@@ -222,6 +223,9 @@ export function list(redraw, add) {
   return { view, close: () => void (open = false) };
 }
 
+/** @param {string} name */
+const link = (name) => h("a", { href: `#/${name}`, dir: "auto" }, shownName(name));
+
 /** @param {Collection[]} shown */
 function table(shown) {
   return h(
@@ -248,7 +252,7 @@ function table(shown) {
         h(
           "tr",
           { key: one.name },
-          h("th", { scope: "row" }, h("a", { href: `#/${one.name}` }, one.name)),
+          h("th", { scope: "row" }, link(one.name)),
           h("td.number", { "data-label": "Documents" }, count(one.documents)),
           h("td.number", { "data-label": "Snippets" }, count(one.snippets)),
           h("td.number", { "data-label": "Dimension" }, hasDimension(one) ? count(one.dimension) : "–"),
@@ -273,7 +277,7 @@ function nothing(add) {
 
 /** For a token that may use some collections, but not list them. */
 function byName(/** @type {Failure} */ failure) {
-  const links = access.rights?.collections?.map((name) => h("li", null, h("a", { href: `#/${name}` }, name)));
+  const links = access.rights?.collections?.map((name) => h("li", null, link(name)));
   if (links) return h("ul.documents", null, links);
   const why = failure.code === "forbidden" && "Your token is for one owner, so there is no list. ";
   return h(
@@ -282,7 +286,7 @@ function byName(/** @type {Failure} */ failure) {
       onsubmit: (event) => {
         event.preventDefault();
         const field = /** @type {HTMLInputElement} */ (document.getElementById("name"));
-        location.hash = `#/${field.value.trim()}`;
+        location.hash = `#/${storedName(field.value.trim())}`;
       },
     },
     h("p", null, why, "Which collection do you want to open?"),

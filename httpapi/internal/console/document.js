@@ -12,11 +12,11 @@ import { h } from "./draw.js";
 import * as effects from "./effects.js";
 import { hasLink, headline, isFact, isGenerated, loadFacts } from "./facts.js";
 import { ago, counted, exactlyAhead, excerpt, moment, ownerName } from "./format.js";
-import { address } from "./hits.js";
+import { address, wayBack } from "./hits.js";
 import { hasPassedSince, pollMs, resting } from "./live.js";
 import { markdown, mayBeMarkdown } from "./markdown.js";
 import { isObject, merge, parseExactly, print, userFields } from "./metadata.js";
-import { isPoint, noText, pointID, pointName } from "./points.js";
+import { listsPoints, noText, pointID, pointName, shownName } from "./points.js";
 import { sendRead } from "./reads.js";
 
 /** @typedef {import("./main.js").Page} Page */
@@ -37,7 +37,14 @@ import { sendRead } from "./reads.js";
  * An edit of title and metadata. `clashes` are those that the user has been shown.
  * @typedef {{ index?: undefined, before: Details, after: Details, clashes?: string } & Attempt} DetailsEdit
  */
-/** @typedef {{ key: string, error?: string, saving?: boolean }} Attempt `key` makes it safe to save again */
+/** @typedef {{ unconfirmed?: Write, error?: string, saving?: boolean }} Attempt */
+/**
+ * A request that saves an edit. After a repetition, `resume` reads the document, and returns whether the edit is saved.
+ * If the user has typed more, it turns that into an edit of what the request has stored.
+ * @typedef {{
+ *   path: string, options: import("./api.js").Options, resume: (reply: import("./api.js").Reply) => Promise<boolean>,
+ * }} Write
+ */
 /** @typedef {TextEdit | DetailsEdit} Edit */
 
 const perPage = 100;
@@ -59,6 +66,7 @@ const mostFieldChars = 2000;
  */
 export function documentPage(collection, id, params, tools) {
   const { redraw, say } = tools;
+  const collectionName = shownName(collection);
   const wanted = Number(params.get("snippet") ?? -1);
   /** The owner in the address, and once the document is read, its own. */
   let owner = ownerIn(params);
@@ -88,7 +96,10 @@ export function documentPage(collection, id, params, tools) {
   let settingsFailure;
   /** A point's program reads the payload and has made the vector, so a change here would leave them out of step. */
   const mayEdit = () => mayWrite(collection) && settings !== undefined && !hasPoints(settings);
-  const showsPoint = () => isPoint(settings, id, snippets[0]?.content);
+  let holdsPoints = false;
+  const showsPoint = () => holdsPoints && isGenerated(id);
+  /** A point's payload is its program's, whatever the names of its fields. @param {Document} one */
+  const showsFact = (one) => !holdsPoints && isFact(one);
   /** Counts the replacements of `doc`, so that a late response to an earlier request can be ignored. */
   let version = 0;
   /** @type {Snippet[]} */
@@ -184,9 +195,11 @@ export function documentPage(collection, id, params, tools) {
   async function readSettings() {
     try {
       settings ??= await loadSettings(collection);
+      holdsPoints = hasPoints(settings);
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       settingsFailure = error;
+      if (error.code === "forbidden") holdsPoints = await listsPoints(collection);
     }
     if (open) redraw();
   }
@@ -205,8 +218,8 @@ export function documentPage(collection, id, params, tools) {
     throw new Failure(
       "not_found",
       matching.length > 0
-        ? `Several owners have a document “${id}” in ${collection}.`
-        : `There is no document “${id}”${whose} in ${collection}.`,
+        ? `Several owners have a document “${id}” in ${collectionName}.`
+        : `There is no document “${pointID(id)}”${whose} in ${collectionName}.`,
     );
   }
 
@@ -247,7 +260,9 @@ export function documentPage(collection, id, params, tools) {
   }
 
   async function cancel() {
-    if (await mayDiscard()) end();
+    if (!(await mayDiscard())) return;
+    end();
+    await load(); // the document may have been changed or deleted during the edit
   }
 
   /**
@@ -258,6 +273,27 @@ export function documentPage(collection, id, params, tools) {
   function lostItsPlace(mine) {
     if (mine?.index === undefined || mine.index < 0 || mine.revision === doc?.revision) return false;
     return !mine.sawAll || mine.seen.some((s) => snippets[s.index]?.content !== s.content);
+  }
+
+  /**
+   * Sends a write, and keeps it in `unconfirmed` while its outcome is unknown. The next attempt to save begins by
+   * repeating it with the same idempotency key, so it is stored once.
+   * @param {Edit} mine @param {Write} write
+   */
+  async function store(mine, write) {
+    write.options.key ??= newKey();
+    try {
+      const reply = await send(write.path, write.options);
+      mine.unconfirmed = undefined;
+      return reply;
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      // If the cluster turns a repetition away, that says nothing about the first request.
+      const isVerdict = error.status >= 400 && error.status < 500 && error.status !== 429;
+      if (error.maybe) mine.unconfirmed = write;
+      else if (isVerdict) mine.unconfirmed = undefined;
+      throw error;
+    }
   }
 
   /**
@@ -272,18 +308,19 @@ export function documentPage(collection, id, params, tools) {
     say(""); // an earlier "Saved" must not be taken for this one's
     for (let tries = 1; doc && edit === mine; tries++) {
       try {
-        if (await write(doc)) {
+        const earlier = mine.unconfirmed;
+        const isSaved = earlier && (await earlier.resume(await store(mine, earlier)));
+        if (isSaved || (await write(doc))) {
           if (edit === mine) end();
           say("Saved");
         }
         break;
       } catch (error) {
         if (!(error instanceof Failure)) throw error;
-        if (!error.maybe) mine.key = newKey();
         const isOutdated = error.code === "revision_mismatch";
         if (isOutdated) await load();
         if (isOutdated && !failure && tries < maxTries) continue;
-        const advice = error.maybe ? " It may have been saved or not: save again to be sure." : "";
+        const advice = mine.unconfirmed ? " It may have been saved or not: save again to be sure." : "";
         mine.error = ((isOutdated && failure) || error).message + advice;
         break;
       }
@@ -314,9 +351,21 @@ export function documentPage(collection, id, params, tools) {
     const stored = snippets[index]?.content;
     const content = withLineEndsOf(stored ?? "", mine.text);
     if (content !== stored && !(await isAccepted(mine, index, now))) return false;
-    const { key } = mine;
-    if (index < 0) await send(pathOf("snippets"), { method: "POST", key, json: { content: [content] } });
-    else await send(pathOf("snippets", index), { method: "PATCH", key, revision: now.revision, json: { content } });
+    const others = snippets.filter((s) => s.index !== index);
+    const sawAll = !cursor;
+    const sent = mine.text;
+    /** @param {import("./api.js").Reply} reply */
+    async function resume(reply) {
+      const place = index < 0 ? reply.json().snippet_count - 1 : index;
+      await load(Math.max(place, snippets.length - 1));
+      if (mine.text === sent) return true;
+      const seen = [...others, { index: place, content, embedded: false }];
+      Object.assign(mine, { index: place, revision: revisionOf(reply), seen, sawAll });
+      return false;
+    }
+    const append = { path: pathOf("snippets"), options: { method: "POST", json: { content: [content] } } };
+    const options = { method: "PATCH", revision: now.revision, json: { content } };
+    await store(mine, { ...(index < 0 ? append : { path: pathOf("snippets", index), options }), resume });
     await load();
     return true;
   }
@@ -344,8 +393,14 @@ export function documentPage(collection, id, params, tools) {
       const areNew = merged.clashes !== "" && merged.clashes !== mine.clashes;
       mine.clashes = merged.clashes;
       if (areNew) return false;
-      const options = { method: "PATCH", key: mine.key, revision: now.revision, json: merged[winner] };
-      if (Object.keys(options.json).length > 0) await send(pathOf(), options);
+      const options = { method: "PATCH", revision: now.revision, json: merged[winner] };
+      const sent = { ...mine.after };
+      async function resume() {
+        mine.before = sent;
+        await load();
+        return !changed(mine);
+      }
+      if (Object.keys(options.json).length > 0) await store(mine, { path: pathOf(), options, resume });
       await load();
       return true;
     });
@@ -353,7 +408,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Snippet} snippet @param {Document} shown */
   async function removeSnippet(snippet, shown) {
     // A fact without a text would still be current, and hide the facts that it has replaced.
-    if (shown.snippet_count === 1 && isFact(shown)) return removeDocument(shown);
+    if (shown.snippet_count === 1 && showsFact(shown)) return removeDocument(shown);
     const what = h("bdi", null, excerpt(snippet.content));
     if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, shown)))) return;
     await remove(async () => {
@@ -365,21 +420,22 @@ export function documentPage(collection, id, params, tools) {
 
   /** @param {Document} shown */
   async function removeDocument(shown) {
+    const forgets = showsFact(shown);
     const what = [
-      h("b", null, h("bdi", null, (isFact(shown) && headline(snippets[0]?.content ?? "")) || titleOf(shown))),
+      h("b", null, h("bdi", null, (forgets && headline(snippets[0]?.content ?? "")) || titleOf(shown))),
       shown.snippet_count > 1 ? `\nIt has ${counted(shown.snippet_count, "snippet")}. ` : "\n",
       "There is no undo.",
     ];
-    const verb = isFact(shown) ? "Forget" : "Delete";
-    const question = isFact(shown) ? "Forget this fact?" : "Delete this document?";
-    if (!(await confirmDeletion(question, what, effects.ofDeleting(collection, shown), verb))) return;
+    const verb = forgets ? "Forget" : "Delete";
+    const question = forgets ? "Forget this fact?" : "Delete this document?";
+    if (!(await confirmDeletion(question, what, forgets ? effects.ofDeleting(collection, shown) : [], verb))) return;
     await remove(async () => {
-      if (isFact(shown)) await forget(shown);
+      if (forgets) await forget(shown);
       else await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
-      say(isFact(shown) ? "Fact forgotten" : "Document deleted");
+      say(forgets ? "Fact forgotten" : "Document deleted");
       edit = undefined;
-      if (open) location.hash = `#/${collection}`;
-    }, isFact(shown) ? "forgotten" : "deleted");
+      if (open) location.hash = wayBack(collection, id);
+    }, forgets ? "forgotten" : "deleted");
   }
 
   /** Deletes a fact with its history, or a former version without breaking the links. @param {Document} shown */
@@ -389,7 +445,10 @@ export function documentPage(collection, id, params, tools) {
     await send(at(collection, "forget"), { method: "POST", key: newKey(), json: { ids: [id], owner } });
   }
 
-  /** @param {string} question @param {import("./draw.js").Child} what @param {Promise<string[]>} further its effects */
+  /**
+   * @param {string} question @param {import("./draw.js").Child} what
+   * @param {Promise<string[]> | string[]} further its effects
+   */
   async function confirmDeletion(question, what, further, verb = "Delete") {
     try {
       const paragraphs = (await further).map((effect) => `\n\n${effect}`);
@@ -407,15 +466,9 @@ export function documentPage(collection, id, params, tools) {
       await deletion();
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
-      if (error.code === "revision_mismatch") {
-        await load();
-        say(changedNow);
-      } else if (error.maybe) {
-        await load();
-        say(`${error.message} It may have been ${done}.`);
-      } else {
-        say(error.message);
-      }
+      const isOutdated = error.code === "revision_mismatch";
+      if (isOutdated || error.maybe || error.code === "not_found") await load();
+      say(isOutdated ? changedNow : error.message + (error.maybe ? ` It may have been ${done}.` : ""));
     }
   }
 
@@ -442,7 +495,7 @@ export function documentPage(collection, id, params, tools) {
           (one) => one.owner && h("p", null, h("a", { href: address(collection, one) }, ownerName(one.owner))),
         ),
         failure.code === "not_found"
-          ? h("a", { href: `#/${collection}` }, `Back to ${collection}`)
+          ? h("a", { href: wayBack(collection, id) }, `Back to ${collectionName}`)
           : h("button", { type: "button", onclick: () => load() }, "Try again"),
       );
     }
@@ -503,7 +556,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {Document} now */
   function changeDetails(now) {
     const before = { title: now.title, metadata: print(userFields(now.metadata)) };
-    return begin({ before, after: { ...before }, key: newKey() });
+    return begin({ before, after: { ...before } });
   }
 
   /** @param {Document} now */
@@ -534,7 +587,11 @@ export function documentPage(collection, id, params, tools) {
             "Edit title and metadata",
           ),
         mayWrite(collection) &&
-          h("button.danger", { type: "button", onclick: () => removeDocument(now) }, isFact(now) ? "Forget" : "Delete"),
+          h(
+            "button.danger",
+            { type: "button", onclick: () => removeDocument(now) },
+            showsFact(now) ? "Forget" : "Delete",
+          ),
       ),
       h(
         "dl.facts",
@@ -559,7 +616,7 @@ export function documentPage(collection, id, params, tools) {
   function metadataFacts(now) {
     // A point's payload has the text, which the snippet shows below.
     const isText = (/** @type {unknown} */ value) => showsPoint() && value !== noText && value === snippets[0]?.content;
-    const all = Object.entries(userFields(now.metadata));
+    const all = Object.entries(showsPoint() ? now.metadata : userFields(now.metadata));
     const listed = all.slice(0, mostFields).map(([name, value]) => {
       if (isText(value)) return { name, text: "the text below", tag: "span.quiet" };
       if (isObject(value)) return { name, text: print(value), tag: "pre.code" };
@@ -617,7 +674,7 @@ export function documentPage(collection, id, params, tools) {
   /** @param {number} index @param {Document} now */
   function changeText(index, { revision }) {
     const text = snippets[index]?.content ?? "";
-    return begin({ index, text, revision, seen: snippets, sawAll: !cursor, key: newKey() });
+    return begin({ index, text, revision, seen: snippets, sawAll: !cursor });
   }
 
   /** @param {Snippet} s @param {Document} now @param {TextEdit} [homeless] an edit that needs a place */
@@ -757,7 +814,7 @@ export function documentPage(collection, id, params, tools) {
   return {
     title: pointID(id),
     trail: [
-      h("a", { href: `#/${collection}` }, collection),
+      h("a", { href: `#/${collection}`, dir: "auto" }, collectionName),
       h("a", { href: location.hash, "aria-current": "page", dir: "auto" }, pointID(id)),
     ],
     view,
@@ -774,7 +831,7 @@ export function documentPage(collection, id, params, tools) {
 }
 
 /** @param {TextEdit} mine */
-const originalOf = (mine) => mine.seen[mine.index]?.content ?? "";
+const originalOf = (mine) => mine.seen.find((s) => s.index === mine.index)?.content ?? "";
 
 /** @param {Edit} mine */
 const changed = (mine) =>

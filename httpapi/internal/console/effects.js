@@ -4,7 +4,7 @@
 
 import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { hasOwnVectors, loadSettings } from "./collections.js";
-import { headline, isFact, loadFacts, recall } from "./facts.js";
+import { headline, loadFacts, recall } from "./facts.js";
 
 /** @typedef {import("./api.js").Document} Document */
 
@@ -56,7 +56,6 @@ export async function onFact(collection, doc) {
  * @param {string} collection @param {Document} doc @returns {Promise<string[]>}
  */
 export async function ofDeleting(collection, doc) {
-  if (!isFact(doc)) return [];
   const { id, owner } = doc;
   /** @type {{ former_versions?: number, former_version_ids?: string[], kept?: string[] }} */
   let preview;

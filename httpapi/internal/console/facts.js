@@ -2,7 +2,7 @@
 // versions of replaced facts. The console asks the node which documents are former versions, what will return and what
 // a deletion would erase, and never decides that itself.
 
-import { at, documentKey, Failure } from "./api.js";
+import { at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { read } from "./reads.js";
 
 /** @typedef {import("./api.js").Document} Document */
@@ -22,11 +22,20 @@ const textBytes = 1000;
 /** How many characters of its text are shown as the heading of an untitled document. */
 const headlineCharacters = 160;
 
-/** Internal metadata fields, which identify a fact's text and link its versions. They mean nothing to a user. */
-export const reservedFields = ["text_sha256", "_snipdb_replaced_by", "_snipdb_replaced_text", "_snipdb_successor"];
+/** Whether `recall` may have cut a text, which it does before a character of up to 4 bytes. @param {string} text */
+export const mayBeCut = (text) => new TextEncoder().encode(text).length > textBytes - 4;
 
-/** Whether a document is a version of a fact. @param {Document | Hit} one */
-export const isFact = ({ metadata }) => reservedFields.some((name) => metadata?.[name]);
+/** Internal metadata fields, which link the versions of a fact. They mean nothing to a user. */
+export const linkFields = ["_snipdb_replaced_by", "_snipdb_replaced_text", "_snipdb_successor"];
+
+/**
+ * Whether metadata has the hash with which `remember` marks a fact. Anything else in that field is a program's own.
+ * @param {Record<string, unknown> | undefined} metadata
+ */
+export const hasFactHash = (metadata) => /^[\da-f]{64}$/i.test(String(metadata?.text_sha256));
+
+/** Whether a document is a version of a fact, provided that it is no point. @param {Document} one */
+export const isFact = ({ metadata }) => hasFactHash(metadata) || linkFields.some((name) => metadata?.[name]);
 
 /** @param {Document | Hit} one */
 export const hasLink = ({ metadata }) => Boolean(metadata?._snipdb_replaced_by);
@@ -81,11 +90,13 @@ export async function loadFacts(collection, documents, filter, signal) {
  * @param {string} collection @param {import("./api.js").SearchRequest} search @param {Hit[]} hits
  * @param {AbortSignal} signal @returns {Promise<Fact[]>}
  */
-export async function loadSuccessors(collection, { text, filter, owners, min_relevance, now }, hits, signal) {
-  // A second search would double the cost for the many collections that have no facts.
-  if (hits.length > 0 && !hits.some(isFact)) return [];
+export async function loadSuccessors(collection, { text, filter, owners, min_relevance, now, limit }, hits, signal) {
   try {
-    const facts = await recall(collection, { text, filter, owners, min_relevance, now }, signal);
+    // A second search would double the cost for the many collections that have no former versions.
+    const former = { ...ownedBy(owners?.[0]), filter: '{"_snipdb_replaced_by":{"$exists":true}}', limit: 1 };
+    const page = await read(at(collection, "docs") + query(former), { signal });
+    if (page.items.length === 0 && !page.next_cursor) return [];
+    const facts = await recall(collection, { text, filter, owners, min_relevance, now, limit }, signal);
     return facts.filter((fact) => fact.matched_id && !hits.some((hit) => documentKey(hit) === documentKey(fact)));
   } catch (error) {
     if (signal.aborted || !(error instanceof Failure)) throw error;

@@ -1,9 +1,10 @@
 // The conditions that narrow a search or a listing, and the form to set them. A condition is applied or refused,
 // and never left out.
 
-import { Failure } from "./api.js";
+import { at, Failure, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
 import { parseExactly } from "./metadata.js";
+import { read } from "./reads.js";
 
 /** @typedef {{ field: string, is: string, value: string }} Condition */
 
@@ -61,6 +62,27 @@ export function owner(conditions) {
   if (type && id && first.is === "eq") return { type, id };
   const advice = `For the field of the metadata, choose “${ownerInMetadata}”.`;
   throw new Failure("invalid_field", `Name an owner by its type and id, as in “owner is user/ana”. ${advice}`);
+}
+
+/**
+ * A number is compared only with numbers, and a text with texts. This returns a hint for each comparison whose field
+ * also has values of the other type, because their documents are left out.
+ * @param {string} collection @param {Condition[]} conditions @param {AbortSignal} signal @returns {Promise<string[]>}
+ */
+export async function typeHints(collection, conditions, signal) {
+  const hints = conditions
+    .filter((c) => c.is === "gte" || c.is === "lte")
+    .map(async ({ field, value }) => {
+      const isText = readings(value).length === 1;
+      const others = filter([{ field, is: "gte", value: isText ? String(-Number.MAX_VALUE) : "" }]);
+      const parameters = { ...ownedBy(owner(conditions)), filter: JSON.stringify(others), limit: 1 };
+      const { items } = await read(at(collection, "docs") + query(parameters), { signal });
+      if (items.length === 0) return [];
+      const [stored, typed] = isText ? ["numbers", "text"] : ["texts", "number"];
+      return `“${field}” has ${stored}, which can't be compared with the ${typed} ${value} and never match.`;
+    });
+  // The results are worth showing even if a hint has failed.
+  return (await Promise.all(hints.map((hint) => hint.catch(() => [])))).flat();
 }
 
 /** @param {string | null} text from the address of the page @returns {Condition[]} */

@@ -3,7 +3,7 @@
 import { documentKey, ownedBy, query } from "./api.js";
 import { h } from "./draw.js";
 import { metadataField, ownerField } from "./filter.js";
-import { headline, isGenerated, reservedFields, tagsOf } from "./facts.js";
+import { headline, isGenerated, linkFields, tagsOf } from "./facts.js";
 import { ago, ahead, moment, nameClass, ownerName } from "./format.js";
 import { inline, markdown, mayBeMarkdown } from "./markdown.js";
 import { isObject } from "./metadata.js";
@@ -30,6 +30,20 @@ const markup = /^(#{1,6}|[-*>]|\d+\.) \S|^\||`|\*\*\S|\]\(/m;
  */
 export function address(collection, { id, owner, index }) {
   return `#/${collection}/${encodeURIComponent(id)}${query({ ...ownedBy(owner), snippet: index || undefined })}`;
+}
+
+/** The address of each collection's last search or listing. @type {Map<string, string>} */
+export const lastSearches = new Map();
+
+/**
+ * The address that leads back from a document that is gone. A search for what is similar to that document would fail,
+ * so it keeps only its filters.
+ * @param {string} collection @param {string} id
+ */
+export function wayBack(collection, id) {
+  const params = new URLSearchParams(lastSearches.get(collection)?.split("?")[1]);
+  if (params.get("like") === id) for (const name of ["like", "owner_type", "owner_id", "snippet"]) params.delete(name);
+  return `#/${collection}${query(Object.fromEntries(params))}`;
 }
 
 const entities = /** @type {Record<string, string>} */ ({
@@ -242,7 +256,7 @@ export function lifetime(collection, one, facts) {
  * `similar` returns the address of "More like this".
  * @typedef {{
  *   narrow: (field: string, value: string) => void, explained: Map<number, Hit | string>,
- *   explain: (position: number) => void, similar: (hit: Hit) => string, isPoint: (id: string, text: string) => boolean,
+ *   explain: (position: number) => void, similar: (hit: Hit) => string, isPoint: (id: string) => boolean,
  * }} Controls
  */
 
@@ -252,7 +266,7 @@ export function list(collection, hits, { narrow, explained, explain, similar, is
   function item(hit, position) {
     const reasons = explained.get(position);
     const key = `${documentKey(hit)}/${hit.index}`;
-    const point = !hit.title && isPoint(hit.id, hit.content);
+    const point = !hit.title && isPoint(hit.id);
     const { name, isText } = point ? { name: pointName(hit.id), isText: false } : nameOf(hit);
     const href = address(collection, hit);
     const label = !point && (isText || isNameless(hit)) ? marking(wordSplitter(hit))(name) : name;
@@ -286,7 +300,7 @@ export function list(collection, hits, { narrow, explained, explain, similar, is
  */
 function tags(hit, narrow) {
   const { owner, metadata } = hit;
-  const hidden = [...reservedFields, "tags"];
+  const hidden = [...linkFields, "tags"];
   const simple = Object.entries(metadata ?? {}).flatMap(([name, value]) => {
     const isSimple = value !== null && !isObject(value) && !Array.isArray(value);
     if (!isSimple || hidden.includes(name) || value === hit.content) return [];

@@ -37,8 +37,9 @@ async function refresh() {
   await loadRights();
   try {
     if (live.hidden) {
-      // Asking for the status again would only fill the node's log with refusals.
-      await send("livez", { seconds: 5 });
+      // Asking for the status again would only fill the node's log with refusals. This request needs the token too,
+      // so the page notices when that is revoked.
+      await send("v1/access", { seconds: 5 });
       live.failure = undefined;
       live.responded = Date.now();
       return;
@@ -62,8 +63,9 @@ async function refresh() {
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     live.hidden ||= error.code === "forbidden";
-    // The page asks for a token itself.
-    live.failure = error.code === "forbidden" || error.status === 401 ? undefined : error;
+    // The page asks for a token itself. A node that isn't upgraded yet lacks v1/access, but has responded.
+    const isConnected = ["forbidden", "route_not_found"].includes(error.code) || error.status === 401;
+    live.failure = isConnected ? undefined : error;
   }
 }
 

@@ -1,6 +1,6 @@
 // The frame of the console: which page is shown, what is around it, and the keys that work everywhere.
 
-import { access, loadRights, mayWrite } from "./api.js";
+import { access, isPresent, loadRights, mayWrite, session } from "./api.js";
 import { collectionPage } from "./collection.js";
 import * as dialogs from "./dialog.js";
 import { documentPage } from "./document.js";
@@ -11,6 +11,7 @@ import { importing } from "./import.js";
 import { watch } from "./live.js";
 import { login } from "./login.js";
 import { lost, state } from "./nodes.js";
+import { storedName } from "./points.js";
 import { outage } from "./reads.js";
 
 /** @typedef {import("./draw.js").Child} Child */
@@ -45,6 +46,7 @@ function redraw() {
     cancelAnimationFrame(request);
     clearTimeout(timer);
     planned = false;
+    clearFormerAddress();
     draw(document.body, frame());
   }
 }
@@ -89,20 +91,33 @@ const isDirty = () => page?.unsaved?.() !== undefined;
 const mayLeave = async () =>
   !isDirty() || dialogs.confirm("Leave without saving?", "What you changed would be lost.", "Leave");
 
+/**
+ * An address may hold a user's search, and a page can't delete the browser's history. So the state of each entry names
+ * the session that has shown it, and the entries of former sessions lead to the start page. An entry without a state is
+ * a link that nobody has seen yet, which is followed after the sign-in.
+ */
+function clearFormerAddress() {
+  if (history.state !== null && !isPresent(history.state)) history.replaceState(null, "", "#/");
+}
+
 /** Shows the page of the address. @param {boolean} [anew] even if it is shown already */
 async function route(anew = false) {
+  clearFormerAddress();
+  if (access.needed) return redraw();
+  history.replaceState(session, "");
   const { hash } = location;
   if (page && isDirty() && hash !== place.hash) {
     const next = hash;
-    history.replaceState(null, "", place.hash || "#/");
+    history.replaceState(session, "", place.hash || "#/");
     if (!(await mayLeave())) return;
-    history.pushState(null, "", next);
+    history.pushState(session, "", next);
     page.unsaved = undefined;
     return route();
   }
   const [path = "", query] = hash.replace(/^#\/?/, "").split("?");
+  const parts = path.split("/").filter(Boolean).map(decode);
   const next = {
-    path: path.split("/").filter(Boolean).map(decode),
+    path: parts.map((part, i) => (i === 0 ? storedName(part) : part)),
     params: new URLSearchParams(query),
     hash,
   };
@@ -197,9 +212,8 @@ function skip(event) {
 async function restart(token) {
   if (!access.needed && !(await mayLeave())) return;
   if (page) page.unsaved = undefined;
-  // The address may hold the last user's search. A link that has led to the first sign-in is followed.
-  if (access.rights) history.replaceState(null, "", "#/");
   access.token = token;
+  clearFormerAddress();
   location.reload();
 }
 
@@ -265,6 +279,13 @@ function onDrag(event) {
 
 outage.changed = () => (outage.active ? redraw() : refresh());
 addEventListener("hashchange", () => route());
+// The browser may keep a page that the user has left, with all that it shows, and bring it back in a later session.
+addEventListener("pageshow", (event) => {
+  if (!event.persisted) return;
+  document.body.hidden = true;
+  if (page) page.unsaved = undefined;
+  location.reload();
+});
 addEventListener("keydown", onKey);
 addEventListener("beforeunload", (event) => isDirty() && event.preventDefault());
 for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, onDrag);

@@ -3,7 +3,8 @@
 // The text comes from whoever may write to the collection, so it is never parsed as HTML. The result consists of
 // elements made by `h`, whose only attribute from the text is a link's http, https or mailto address. HTML stays
 // text, and an image becomes a link, so that showing a snippet sends no request. Line breaks after short lines are
-// kept, because many snippets are plain text.
+// kept, because many snippets are plain text. For the same reason this is no CommonMark library: those drop the stars
+// of 2**3 + 4**5 and of a*b + c*d.
 
 import { h } from "./draw.js";
 

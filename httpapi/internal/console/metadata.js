@@ -1,7 +1,7 @@
 // Turns a document's metadata into a text to edit, and an edit into a patch of only the fields that it touches.
 
 import { Failure } from "./api.js";
-import { reservedFields } from "./facts.js";
+import { hasFactHash, linkFields } from "./facts.js";
 
 /** @typedef {Record<string, unknown>} Metadata */
 
@@ -22,14 +22,16 @@ export function parseExactly(text) {
 /** @param {unknown} value */
 export const print = (value) => JSON.stringify(value ?? {}, null, 2);
 
-const hiddenFields = [...reservedFields, "_import", "_upload", "_upload_by"];
+const hiddenFields = [...linkFields, "_import", "_upload", "_upload_by"];
 
 /**
  * The fields that a user sees and edits. A patch of these leaves a fact's links and a file's origin alone.
  * @param {Metadata | undefined} metadata
  */
-export const userFields = (metadata) =>
-  Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !hiddenFields.includes(name)));
+export function userFields(metadata) {
+  const hidden = hasFactHash(metadata) ? [...hiddenFields, "text_sha256"] : hiddenFields;
+  return Object.fromEntries(Object.entries(metadata ?? {}).filter(([name]) => !hidden.includes(name)));
+}
 
 /** @typedef {{ title: string, metadata: string }} Details a document's title, and its metadata as the text to edit */
 

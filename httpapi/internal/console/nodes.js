@@ -24,8 +24,8 @@ const nodesNow = () =>
  */
 export function state() {
   const { status, failure } = live;
-  if (live.hidden) return { level: "unknown", short: "Connected", long: "" };
   if (failure) return { level: "bad", short: "No response", long: "No connection" };
+  if (live.hidden) return { level: "unknown", short: "Connected", long: "" };
   if (!status) return { level: "unknown", short: "Connecting", long: "Asking the node …" };
   const nodes = nodesNow();
   const failing = shards().filter((s) => s.error);
@@ -37,7 +37,7 @@ export function state() {
     return {
       level: "bad",
       short: "No leader",
-      long: "The cluster has no leader. Writes wait until there is one.",
+      long: "The cluster has no leader. It refuses writes until a majority of its nodes has elected one.",
     };
   }
   const away = nodes.filter((n) => !n.reachable);
@@ -104,6 +104,7 @@ function heading(s) {
 /** @param {NodeStatus} n @param {boolean} mixed whether the nodes run different releases */
 function row(n, mixed) {
   const wrong = problems(n);
+  const remarks = wrong.map((text) => h("small.problem", null, text));
   const level = !n.reachable ? "bad" : wrong.length > 0 ? "warn" : "good";
   /** @param {string} label @param {string} text */
   const cell = (label, text) => h("td.number", { "data-label": label }, n.reachable ? text : "–");
@@ -127,7 +128,8 @@ function row(n, mixed) {
       "td.role",
       { class: leads(n) ? "leads" : "" },
       role(n),
-      wrong.map((text) => h("small.problem", null, text)),
+      // Why a node doesn't respond is a chain of network errors, which only helps somebody who looks for the cause.
+      n.reachable ? remarks : h("details", null, h("summary", null, "Details"), remarks),
     ),
     cell("Lag", n.lag === 0 ? "0" : counted(n.lag, "entry", "entries")),
     cell("Data", bytes(n.db_bytes)),

@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
@@ -28,6 +30,19 @@ func TestConsoleClientsAndSnipctlStoreAlike(t *testing.T) {
 			t.Run(s.name, func(t *testing.T) { runner.run(t, s) })
 		}
 	}
+}
+
+//test:clients
+func TestConsoleDuringAChangeOfLeader(t *testing.T) {
+	skipIfShort(t)
+	t.Parallel()
+	console, browser := installConsoleTests(t, "the console during a change of leader")
+	c := proctest.Start(t, proctest.Options{})
+	c.Leader().Must(201, "PUT", "/v1/collections/notes/docs/log", map[string]string{"content": "Before."}, nil)
+	leader := c.Leader()
+	others := c.Others(leader)
+	console.Run(t, "node", "failover.js", browser, others[0].URL,
+		leader.ID, strconv.Itoa(leader.Pid()), strconv.Itoa(others[1].Pid()))
 }
 
 func whatIsWalked() []fileScenario {

@@ -58,19 +58,25 @@ type storeResult struct {
 	Failed bool
 }
 
+// installConsoleTests returns the programs that use the console, and the path of the browser in which they do so.
+func installConsoleTests(t *testing.T, unchecked string) (_ *apitest.Program, browser string) {
+	browser, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skipf("%s: %v", unchecked, err)
+	}
+	console := apitest.NewProgram(t, consoleTests, unchecked)
+	console.InstallNode(t)
+	return console, browser
+}
+
 // startWays starts Python, Node.js and the browser once for all scenarios.
 func startWays(t *testing.T, node *proctest.Node) []storingWay {
 	const unchecked = "the five ways to store files"
 	if _, err := exec.LookPath("pdftotext"); err != nil {
 		t.Skipf("%s: %v", unchecked, err)
 	}
-	browser, err := exec.LookPath("chromium")
-	if err != nil {
-		t.Skipf("%s: %v", unchecked, err)
-	}
 	python := apitest.Python(t, filepath.Join(pythonClient, "requirements-dev.txt"), unchecked)
-	console := apitest.NewProgram(t, consoleTests, unchecked)
-	console.InstallNode(t)
+	console, browser := installConsoleTests(t, unchecked)
 	snipctl := proctest.Binary(t, "snipctl")
 	return []storingWay{
 		{bySnipctl, "snipctl", func(r storeRequest) (storeResult, error) {

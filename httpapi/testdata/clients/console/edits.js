@@ -133,8 +133,10 @@ async function lifetimes(user) {
   await go(`${name}?q=Ana`, name);
   await page.locator(".hits").getByText("Rome").waitFor();
   assert.deepEqual(await page.locator(".hits .state").allInnerTexts(), states.Rome);
+  await api("PUT", `${path}/docs/guide`, { content: "Porto has six bridges." }); // the only hit, and no fact
   await go(`${name}?q=Porto`, name);
   await page.locator(".successor").getByRole("link", { name: "Ana is in Rome." }).waitFor();
+  await api("DELETE", `${path}/docs?id=guide`);
   await go(`${name}?where=${encodeURIComponent('[["tags","ne","trip"]]')}`, name);
   await see(page, "Porto");
   assert.deepEqual(await statesOf("Porto"), states.Porto, "the filter hides the trip");
@@ -165,9 +167,11 @@ async function lifetimes(user) {
   const facts = (await recall()).map((fact) => [fact.text, fact.expires_at]);
   assert.deepEqual(facts, [["Ana is in Roma.", rome.expires_at]]);
 
-  const lease = await remember("Ana has a lease.", { days: 400 });
-  await go(`${name}/${lease.id}`, "Ana has a lease.");
+  const lease = await remember("Ana has a lease.", { id: "lease", days: 400 });
+  await go(`${name}/${lease.id}`, "lease");
   assert.match(await page.locator("dl.facts").innerText(), /Expires\s+on \w+ \d+, \d{4}, \d+:/);
+  await button("Forget").click();
+  await answer("Ana has a lease.", "Cancel");
 }
 
 async function exactValues(user) {
@@ -293,10 +297,48 @@ async function touchedFields({ page, go, button, prefix }) {
   }
 }
 
+/** A write is stored once, and with the user's last text, whatever has become of its first request. */
+async function lostResponses({ page, go, button, prefix }) {
+  const path = `/v1/collections/${prefix}-shared/docs/lost`;
+  const lose = async (route) => (await route.fetch()) && route.abort();
+  const loseInProxy = async (route) => (await route.fetch()) && route.fulfill({ status: 502, body: "Bad Gateway" });
+  const drop = (route) => route.abort();
+  const refuse = (route) =>
+    route.fulfill({ status: 503, json: { code: "no_leader", detail: "no leader is known", outcome: "not_applied" } });
+  const faults = [];
+  await page.route("**/docs/lost{,/**}*", (route) =>
+    route.request().method() !== "GET" && faults.length > 0 ? faults.shift()(route) : route.continue(),
+  );
+  await asRoot("PUT", path, { owner: ana, content: "One" });
+  await go(`${prefix}-shared/lost`, "lost");
+  for (const [start, failures, first, last, stored] of [
+    ["Add a snippet", [lose], "Tow", "Two", ["", "One", "Two"]],
+    ["Add a snippet", [loseInProxy, refuse], "Three", "Three", ["", "One", "Two", "Three"]],
+    ["Add a snippet", [drop], "Fuor", "Four", ["", "One", "Two", "Three", "Four"]],
+    ["Edit snippet 1", [lose], "Nil", "One", ["", "One", "Two", "Three", "Four"]],
+    ["Edit title and metadata", [lose], "Tilte", "Title", ["Title", "One", "Two", "Three", "Four"]],
+  ]) {
+    const field = page.locator("form.edit :is(input, textarea)").first();
+    await button(start).click();
+    await field.fill(first);
+    for (const failure of failures) {
+      faults.push(failure);
+      await button("Save").click();
+      await see(page, failure === refuse ? "No leader is known. It may have been saved" : "It may have been saved");
+    }
+    await field.fill(last);
+    await button("Save").click();
+    await field.waitFor({ state: "detached" });
+    const { title, snippets } = await asRoot("GET", path);
+    assert.deepEqual([title, ...snippets.map((s) => s.content)], stored);
+  }
+  await page.unrouteAll();
+}
+
 async function forgetting({ page, api, go, button, answer, prefix }) {
   const name = `${prefix}-jobs`;
   const path = `/v1/collections/${name}`;
-  const remember = (text, old) => api("POST", `${path}/remember`, { text, replaces: old && [old.id] });
+  const remember = (text, old) => api("POST", `${path}/remember`, { text, owner: ana, replaces: old && [old.id] });
   const stored = async () => (await api("GET", `${path}/docs`)).items.map(({ id }) => id).sort();
   await asRoot("PUT", path, { ids: "per_owner", embedder: "" });
   const baker = await remember("Ana is a baker.");
@@ -312,14 +354,17 @@ async function forgetting({ page, api, go, button, answer, prefix }) {
   await answer("No other version is deleted", "Forget");
   await shown(page, name);
   assert.deepEqual(await stored(), [baker.id, pilot.id, teacher.id].sort());
-  await go(`${name}/${teacher.id}`, "Ana is a teacher.");
+  const search = `${name}?${new URLSearchParams({ q: "teacher", where: '[["owner","eq","user/ana"]]' })}`;
+  await go(search, name);
+  await page.getByRole("link", { name: "Ana is a teacher." }).click();
   await button("Forget").click();
   await answer("Its former version “Ana is a baker.” is deleted too", "Forget");
   await shown(page, name);
   assert.deepEqual(await stored(), []);
+  assert.equal(new URL(page.url()).hash, `#/${search}`);
 
   // The note is two versions back, and the response to Forget is lost.
-  await api("PUT", `${path}/docs/note`, { content: "Ana is a student." });
+  await api("PUT", `${path}/docs/note`, { owner: ana, content: "Ana is a student." });
   const judge = await remember("Ana is a judge.", await remember("Ana is a clerk.", { id: "note" }));
   await go(`${name}/${judge.id}`, "Ana is a judge.");
   await page.route("**/forget", async (route) => {
@@ -344,8 +389,8 @@ async function missingCollection({ page, go, prefix }) {
 }
 
 const scenarios = [
-  points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, touchedFields, forgetting,
-  missingCollection,
+  points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, touchedFields, lostResponses,
+  forgetting, missingCollection,
 ];
 for (const [token, prefix] of [
   [rootToken, "root"],

@@ -163,6 +163,7 @@ await see(page, "does not exist in collection");
 assert.equal(await text.inputValue(), "Long thought about");
 await page.getByRole("button", { name: "Cancel" }).click();
 await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+await see(page, "There is no document “brief” in notes.");
 
 // A question is about what was there when it was asked, also if a late answer moves it.
 await api("PUT", "notes/docs/late", { content: ["one", "two", "three"] });
@@ -231,6 +232,7 @@ await go(page, "#/notes", "notes");
 const field = page.getByRole("searchbox");
 await field.pressSequentially("hoi");
 await page.locator("mark", { hasText: "hoist" }).waitFor();
+await page.locator(".place", { hasText: "cranes.csv" }).waitFor(); // a row names its file
 await field.fill("wnich");
 await see(page, "Searched for winch instead of wnich.");
 await page.getByRole("button", { name: "Search as typed" }).click();
@@ -335,7 +337,7 @@ await see(page, "typos: false,");
 // Markdown is rendered, and can't run, load or link to anything by itself.
 await api("PUT", "notes/docs/marked", {
   content: [
-    "## Gears\n\nA **bold** snake_case_name, `code` and [a link](https://example.com/a).\n\n" +
+    "## Gears\n\nA **bold** snake_case_name, 2**3 + 4**5, a*b + c*d, `code` and [a link](https://example.com/a).\n\n" +
       "- one\n  1. nested\n\n| a | b |\n| - | - |\n| cell | x |\n\n```sh\n# no heading\n```",
     '[x](javascript:alert(1)) [y](data:text/html,z) ![pixel](https://example.com/p.png) <img src="/p" onerror="alert(1)">',
     `${"> ".repeat(2000)}deep\n\n${"*a [".repeat(3000)}`,

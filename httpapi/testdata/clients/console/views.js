@@ -8,10 +8,11 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { check, complaints, open, see, shown } from "./pages.js";
-import { ana, anasToken, asRoot, browser, rootToken, signIn, url } from "./users.js";
+import { ana, anasToken, asRoot, browser, request, rootToken, signIn, url } from "./users.js";
 
 const ben = { type: "user", id: "ben" };
 const createToken = (input) => asRoot("POST", "/v1/tokens", input);
+const revoke = (id) => request(rootToken, "DELETE", `/v1/tokens/${id}`);
 const put = (path, body) => asRoot("PUT", `/v1/collections/${path}`, body);
 const where = (...conditions) => `where=${encodeURIComponent(JSON.stringify(conditions))}`;
 const root = await signIn(rootToken, "root");
@@ -28,26 +29,65 @@ async function revocation() {
     await button("Edit snippet 1").click();
     await page.getByLabel("Text of snippet 1").fill("secret draft");
   };
-  for (const [place, heading, prepare, draft] of [
+  for (const [place, heading, prepare, owner, draft] of [
     ["", "Collections", ({ page }) => see(page, "secret-list")],
-    ["secret-list?q=secret", "secret-list", ({ page }) => see(page, "secret-id")],
+    ["secret-list?q=secret", "secret-list", ({ page }) => see(page, "secret-id"), ana],
     ["secret-list/secret-id", "secret-id", ({ button }) => button("Delete").click()],
-    ["secret-list/secret-id", "secret-id", edit, "secret draft"],
+    ["secret-list/secret-id", "secret-id", edit, undefined, "secret draft"],
   ]) {
-    const { id, token } = await createToken({ role: "write" });
+    const { id, token } = await createToken({ role: "write", owner });
     const user = await signIn(token);
     const { page } = user;
     await user.go(place, heading);
     await prepare(user);
-    await fetch(`${url}/v1/tokens/${id}`, { method: "DELETE", headers: { Authorization: `Bearer ${rootToken}` } });
+    await revoke(id);
     await see(page, "This cluster needs a token");
-    assert.doesNotMatch(await page.content(), /secret/, place);
+    assert.doesNotMatch(page.url() + (await page.content()), /secret/, place);
     if (draft) assert.equal(await page.getByLabel("This text isn't saved").inputValue(), draft);
     await enter(page, bens);
     await see(page, "Which collection do you want to open?");
     assert.doesNotMatch(page.url() + (await page.content()), /secret/, place);
     await page.context().close();
   }
+}
+
+/** No entry of the tab's history shows the next user what the former one has searched. */
+async function nextUser() {
+  const page = await open(browser, url);
+  const newToken = (owner) => createToken({ role: "read", owner });
+  async function search() {
+    await page.getByLabel("Collection", { exact: true }).fill("secret-list");
+    await page.keyboard.press("Enter");
+    await page.getByRole("searchbox").fill("secret words");
+    await page.waitForURL(/q=secret/);
+  }
+  async function wantEmptyPages(back) {
+    for (let steps = 0; steps <= back; steps++) {
+      if (steps > 0) await page.goBack({ waitUntil: "commit" });
+      await see(page, "Which collection do you want to open?");
+      await page.waitForURL((address) => !address.hash.includes("secret"), { waitUntil: "commit" });
+      assert.doesNotMatch(await page.content(), /secret/);
+    }
+  }
+  await enter(page, (await newToken(ana)).token);
+  await search();
+  await page.getByRole("button", { name: "Sign out" }).click();
+  const { id, token } = await newToken(ben);
+  await enter(page, token);
+  await wantEmptyPages(2);
+
+  await search();
+  await page.goto("about:blank"); // so that no poll notices the revocation
+  await revoke(id);
+  await page.goBack();
+  await enter(page, (await newToken(ana)).token);
+  await wantEmptyPages(1);
+
+  // Playwright can't follow a page out of the back/forward cache, so this sends the event that such a page gets.
+  const reloaded = page.waitForEvent("load");
+  await page.evaluate(() => dispatchEvent(new PageTransitionEvent("pageshow", { persisted: true })));
+  await reloaded;
+  await page.context().close();
 }
 
 /** A token that no header can carry is refused like any wrong one, and a link outlives the sign-in. */
@@ -151,6 +191,28 @@ async function filters() {
   await page.getByLabel("Field", { exact: true }).fill("owner (metadata)");
   await page.keyboard.press("Tab");
   await wantHits("m1", "m2");
+
+  // A condition without a value waits, also while the user searches.
+  await button("Add a condition").click();
+  await page.getByLabel("Field", { exact: true }).nth(1).fill("tags");
+  await page.getByRole("searchbox").fill("task");
+  await see(page, "2 hits");
+  await page.getByRole("searchbox").fill("m2");
+  await page.keyboard.press("Enter");
+  await wantHits("m2");
+  await see(page, "The changed filters apply once");
+
+  await put("tasks/docs/t2", { title: "t2", content: "a task", metadata: { pay: "90000" } });
+  for (const [place, hint] of [
+    [where(["pay", "gte", "80000"]), "“pay” has texts, which can't be compared with the number 80000"],
+    [`q=task&${where(["n", "lte", "80,000"])}`, "“n” has numbers, which can't be compared with the text 80,000"],
+  ]) {
+    await go(`tasks?${place}`, "tasks");
+    await see(page, hint);
+  }
+  await go(`tasks?q=task&${where(["n", "gte", "1"])}`, "tasks");
+  await wantHits("m1", "m2");
+  assert.equal(await page.locator(".note").count(), 0);
 }
 
 /** The points of a hit add up to its score, on every page of hits. A search asks for them only on demand. */
@@ -187,29 +249,46 @@ async function explanations() {
   await page.context().close();
 }
 
-async function pointsWithoutText() {
+async function points() {
   const writer = await signIn(await anasToken("write"));
   const reader = await signIn(await anasToken("read"));
   const id = randomUUID();
-  await asRoot("PUT", "/collections/photos", { vectors: { size: 2, distance: "Dot" } });
-  await writer.api("PUT", "/collections/photos/points", {
+  const name = "Fotos für ana@example.org";
+  const path = encodeURIComponent(name);
+  const payload = { caption: "A tower. It leans.", text: "A tower.", text_sha256: "ab".repeat(32) };
+  await asRoot("PUT", `/collections/${path}`, { vectors: { size: 2, distance: "Dot" } });
+  await writer.api("PUT", `/collections/${path}/points`, {
     points: [
       { id: 7, vector: [1, 0], payload: { city: { name: "<i>Faro</i>" } } },
-      { id, vector: [1, 1], payload: { city: "Pisa", text: "A tower." } },
+      { id: 8, vector: [-1, 0], payload: { text: "A lông text. ".repeat(100), year: 2020 } },
+      { id, vector: [1, 1], payload },
     ],
   });
-  for (const { page, go } of [writer, reader]) {
-    await go("photos", "photos");
+  await root.go("", "Collections");
+  await root.page.getByLabel("Find a collection").fill("für ana@");
+  await root.page.getByRole("link", { name, exact: true }).click();
+  await shown(root.page, name);
+  for (const { page, go, button } of [reader, writer]) {
+    await page.getByLabel("Collection", { exact: true }).fill(name);
+    await button("Open").click();
     await page.locator("li", { hasText: "Point 7" }).getByText('{"city":{"name":"<i>Faro</i>"}}').waitFor();
-    // Without the collection's settings, the reader can't tell a point with a text and a UUID from a document.
-    await see(page, page === reader.page ? "A tower." : new RegExp(`A tower.Point ${id}.*{"city":"Pisa"}`));
-    await go(`photos?like=${id}`, "photos");
+    await page.locator("li", { hasText: "Point 8" }).getByText('{"year":2020}').waitFor();
+    await see(page, new RegExp(`A tower.Point ${id}.*{"caption":"A tower. It leans.","text_sha256"`));
+    await page.getByRole("searchbox").fill("7");
+    await page.locator(".named").getByRole("link", { name: "Point 7" }).waitFor();
+    await page.getByRole("searchbox").fill(id.toUpperCase());
+    await page.locator(".named").getByRole("link", { name: `Point ${id}` }).click();
+    await shown(page, `Point ${id}`);
+    await see(page, payload.text_sha256);
+    assert.equal(await button("Forget").count(), 0);
+    await go(`${path}?like=${id}`, name);
     await page.locator(".hits > li", { hasText: "Faro" }).getByRole("link", { name: "Point 7" }).click();
     await shown(page, "Point 7");
-    assert.doesNotMatch(await page.locator("body").innerText(), /#0/);
+    assert.doesNotMatch(await page.locator("body").innerText(), /#0|_q\./);
   }
   await writer.button("Delete").click();
-  await writer.answer("Point 7", "Cancel");
+  await writer.answer("Point 7", "Delete");
+  await see(writer.page, `Similar to ${id}`); // the search that has led to the point
   for (const { page } of [writer, reader]) await page.context().close();
 }
 
@@ -259,7 +338,7 @@ async function phoneInTheDark() {
 }
 
 const scenarios = [
-  revocation, wrongToken, offers, filters, explanations, pointsWithoutText, phoneInTheDark, changesWithoutTheUser,
+  revocation, nextUser, wrongToken, offers, filters, explanations, points, phoneInTheDark, changesWithoutTheUser,
 ];
 for (const scenario of scenarios) await scenario();
 assert.deepEqual(complaints, []);
