@@ -49,7 +49,7 @@ func (tx *transactions) activeTxnsOf(ctx context.Context, node string) func(id s
 //   - finishes the participants of each orphaned commit record, and deletes the record;
 //   - deletes abort records after abortRetention.
 //
-// Taking a live transaction for an orphan is safe, because Resolve then aborts it (invariant X5).
+// Taking a live transaction for an orphan is safe, because the first of Resolve and Commit decides (invariant X5).
 func (tx *transactions) resolveOrphansLoop(ctx context.Context) {
 	since := map[string]time.Time{} // when this leader first saw each transaction, by id
 	for awaitTick(ctx, tx.o.orphanAfter/4) {

@@ -34,7 +34,7 @@ func (s *Searcher) findPage(ctx context.Context, p prepared) (Result, error) {
 		result, err = s.findPastFormer(ctx, p, *q, result)
 	}
 	if field, ok := errors.AsType[*snippet.FieldError](err); ok && field.Field == "limit" && q.Offset > 0 {
-		// The hits are too large to be read together with those of the earlier pages, so this page may be short.
+		// The hits are too large to be read with those of the earlier pages, so this page may be short or repeat hits.
 		rows.Rewind(used)
 		result, err = s.find(ctx, p.Request, q)
 		if err == nil && result.Found != nil {
