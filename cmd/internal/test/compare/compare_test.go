@@ -1,4 +1,4 @@
-// Package compare measures snipdb beside etcd, beside other builds of itself, and with different numbers of shards.
+// Package compare measures snipdb beside etcd, and beside other builds of itself.
 package compare
 
 import (
