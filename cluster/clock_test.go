@@ -77,8 +77,7 @@ func (c *clockedCluster) wantNothingAhead() {
 	}
 }
 
-//test:race
-func TestALeaderWhoseClockJumpsDeletesNothingEarly(t *testing.T) {
+func TestALeaderWhoseClockJumpsDeletesNothingEarly_Race(t *testing.T) {
 	c := newClockedCluster(t)
 	c.three()
 	leader := c.leader()

@@ -45,9 +45,7 @@ func TestWhichFailedWritesAreRepeated(t *testing.T) {
 }
 
 // The writes come when the follower still knows the old leader, whose port is closed already.
-//
-//test:race
-func TestARefusedWriteWaitsForTheNextLeader(t *testing.T) {
+func TestARefusedWriteWaitsForTheNextLeader_Race(t *testing.T) {
 	c := withLongTimers(t)
 	old, follower := c.leader(), c.follower()
 	var refusals atomic.Int32

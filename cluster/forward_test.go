@@ -114,9 +114,7 @@ func TestAWriteThatExpiresAtTheLeaderIsNeverApplied(t *testing.T) {
 
 // The leader receives a write and never responds, and another node takes over. The write is resent to the new leader
 // only if it has an idempotency key. The write's deadline is later than the test's.
-//
-//test:race
-func TestAWriteFollowsTheLeadership(t *testing.T) {
+func TestAWriteFollowsTheLeadership_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
 	old := c.leader()

@@ -55,8 +55,7 @@ func TestThreeNodesWithTheSameFlagsFormACluster(t *testing.T) {
 	}
 }
 
-//test:race
-func TestCloseHandsTheLeadershipOver(t *testing.T) {
+func TestCloseHandsTheLeadershipOver_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
 	old := c.leader()

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/snipdb/snipdb/cluster/contract"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // syncsOf returns sync times in which the newest count syncs took ms milliseconds each, and all earlier ones were fast.
@@ -164,8 +165,8 @@ func hangingDisks(
 	return c, held, exits
 }
 
-//test:timed
-func TestNoNodeExitsWhileAllDisksStall(t *testing.T) {
+func TestNoNodeExitsWhileAllDisksStall_Timed(t *testing.T) {
+	testenv.Timed(t)
 	waits := &logSearch{text: "this node keeps waiting"}
 	c, held, exits := hangingDisks(t, waits, 2*time.Second)
 	leader := c.leader()

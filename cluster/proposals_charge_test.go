@@ -131,9 +131,7 @@ func TestTheCommandsOfAnEntryAreOneStepTogether(t *testing.T) {
 }
 
 // More large writes wait than a follower has connections to its leader.
-//
-//test:race
-func TestALargeWriteWaitsForRoomAndHoldsUpNoOther(t *testing.T) {
+func TestALargeWriteWaitsForRoomAndHoldsUpNoOther_Race(t *testing.T) {
 	c := newChargingCluster(t)
 	c.three()
 	for _, n := range []*testNode{c.leader(), c.follower()} {

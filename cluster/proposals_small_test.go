@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/internal/outbox"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // stalledCluster has three nodes whose storage slows writes down. A put stores as many bytes as its title says.
@@ -107,8 +108,8 @@ func TestWhichWritesPassTheStoragesPressure(t *testing.T) {
 	}
 }
 
-//test:long
 func TestASmallWriteWaitsWhileTheStorageHasStopped(t *testing.T) {
+	testenv.Long(t)
 	c := newStalledCluster(t)
 	for _, n := range []*testNode{c.leader(), c.follower()} {
 		c.stop(t)
@@ -143,8 +144,8 @@ func (c *stalledCluster) forwarded(t *testing.T, owner string, left time.Duratio
 	return r
 }
 
-//test:long
 func TestAHastyWriteDoesNotGetItsBatchRefusedDuringAStop(t *testing.T) {
+	testenv.Long(t)
 	c := newStalledCluster(t)
 	c.stop(t)
 	line := c.forwarded(t, "hasty", 200*time.Millisecond)
@@ -158,8 +159,8 @@ func TestAHastyWriteDoesNotGetItsBatchRefusedDuringAStop(t *testing.T) {
 	}
 }
 
-//test:long
 func TestOnlySomeWritesOfAFloodWaitForAStop(t *testing.T) {
+	testenv.Long(t)
 	c := newStalledCluster(t)
 	c.stop(t)
 	leader := c.leader()

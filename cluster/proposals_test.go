@@ -19,8 +19,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 )
 
-//test:race
-func TestGroupCommitJoinsWhatWaits(t *testing.T) {
+func TestGroupCommitJoinsWhatWaits_Race(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
@@ -246,8 +245,7 @@ func TestAWriteGivenUpInTheQueueIsNeverApplied(t *testing.T) {
 	}
 }
 
-//test:race
-func TestAWriteGivenUpAfterItWasProposedIsUnknown(t *testing.T) {
+func TestAWriteGivenUpAfterItWasProposedIsUnknown_Race(t *testing.T) {
 	c := newTestCluster(t)
 	n := c.start("n1", 0)
 	c.allReady()
@@ -291,9 +289,7 @@ func TestCommandsOfOtherShardsAreChecked(t *testing.T) {
 
 // Eight clients write through all nodes while the leader is cut off twice. All nodes must have each acknowledged
 // write, and none with the outcome "not applied".
-//
-//test:race
-func TestAcknowledgedWritesSurviveTheLeader(t *testing.T) {
+func TestAcknowledgedWritesSurviveTheLeader_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
 	var h history
@@ -413,9 +409,7 @@ func TestALowDiskRefusesOnlyWritesThatNeedSpace(t *testing.T) {
 }
 
 // Raft may never answer an entry that it gets right before it is shut down, and Close would wait forever.
-//
-//test:race
-func TestCloseEndsWithAWriteInFlight(t *testing.T) {
+func TestCloseEndsWithAWriteInFlight_Race(t *testing.T) {
 	for range 5 { // Raft decides at random whether it still takes the entry
 		c := newTestCluster(t)
 		disk := newFullDisk()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/cluster/internal/peers"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 var linearizable = contract.Consistency{Level: contract.Linearizable}
@@ -159,8 +160,8 @@ func TestAReadDoesNotWaitForAReplacedLeader(t *testing.T) {
 	follower.mustRead(t, linearizable)
 }
 
-//test:timed
-func TestWithoutAMajorityAReadEndsBeforeItsDeadline(t *testing.T) {
+func TestWithoutAMajorityAReadEndsBeforeItsDeadline_Timed(t *testing.T) {
+	testenv.Timed(t)
 	c := newTestCluster(t)
 	c.three()
 	f := c.follower()
@@ -219,8 +220,7 @@ func TestReadersJoinOnlyRoundsThatBeginAfterThem(t *testing.T) {
 	}
 }
 
-//test:race
-func TestManyReadersShareFewRounds(t *testing.T) {
+func TestManyReadersShareFewRounds_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.three()
 	for _, n := range c.running() {

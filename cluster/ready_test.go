@@ -42,8 +42,7 @@ func TestAnEmptiedNodeIsReadyOnlyOnceItVotes(t *testing.T) {
 	}
 }
 
-//test:race
-func TestARunningLearnerCatchesUpAfterAnInstall(t *testing.T) {
+func TestARunningLearnerCatchesUpAfterAnInstall_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(id string, o *nodeOptions) {
 		o.TrailingBytes = 1

@@ -53,8 +53,7 @@ func (c *testCluster) kill(n *testNode) {
 	c.net.isolate(n.id, true)
 }
 
-//test:race
-func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
+func TestAKilledLeaderIsReplacedAtOnce_Race(t *testing.T) {
 	c := withLongTimers(t)
 	old := c.leader()
 	term := old.replica.term()
@@ -157,9 +156,7 @@ func (n *testNode) restoreLibrary() {
 }
 
 // The follower with the lower id lacks an entry. If it stood, the other would refuse it, and nobody would stand again.
-//
-//test:race
-func TestTheLongestLogSucceedsASilentLeader(t *testing.T) {
+func TestTheLongestLogSucceedsASilentLeader_Race(t *testing.T) {
 	c := newTestCluster(t)
 	c.opts = func(_ string, o *nodeOptions) { o.useDefaultTimers() }
 	c.three()
@@ -187,9 +184,7 @@ func TestTheLongestLogSucceedsASilentLeader(t *testing.T) {
 
 // The leader's last entry reaches one follower just after that follower has reported its log. So the other one stands,
 // and is refused. The entry may have been committed, and must survive.
-//
-//test:race
-func TestTheLibraryElectsIfTheSuccessorIsRefused(t *testing.T) {
+func TestTheLibraryElectsIfTheSuccessorIsRefused_Race(t *testing.T) {
 	c, held, _ := hangingDisks(t, &logSearch{}, waitLimit)
 	old := c.leader()
 	old.waitForAddresses(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const mib = 1 << 20
@@ -475,9 +476,8 @@ func (m *machine) held(commands []*command.Command) (peak int64, results []*comm
 }
 
 // An entry that takes more memory than the leader has charged may kill all nodes, and again at each restart.
-//
-//test:long
 func TestCostCoversEveryCommand(t *testing.T) {
+	testenv.Long(t)
 	// A commit announces its next 4 MiB in advance, and has buffers for the row at hand.
 	const uncharged = 9 * mib
 	for _, c := range worstCases {

@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const needsChunks = command.Outcome_CHUNKS_NEEDED
@@ -74,9 +75,8 @@ func stagingEntries() [][]*command.Command {
 
 // A put that is staged in chunks has the same effect as that put in a single command, however it is split and whatever
 // happens to the node meanwhile.
-//
-//test:long
 func TestAStagedPutIsAnOrdinaryPut(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	shared, root, run := sharedFor(t), t.TempDir(), 0
 	rapid.Check(t, func(rt *rapid.T) {

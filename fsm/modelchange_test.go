@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func modelStep(step command.ModelChange_Step, generation int64, dimension uint32) *command.Mutation {
@@ -236,8 +237,8 @@ func TestGenerationsSurviveRandomWrites(t *testing.T) {
 	testRandomModelWrites(t, storage.NewestLevel)
 }
 
-//test:long
 func TestGenerationsSurviveRandomWritesInAnOldLog(t *testing.T) {
+	testenv.Long(t)
 	testRandomModelWrites(t, command.GenerationsLevel)
 }
 

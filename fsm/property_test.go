@@ -20,6 +20,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // smallRules returns limits that random commands reach.
@@ -303,14 +304,13 @@ func genPlan(t *rapid.T, tb testing.TB, level uint32) plan {
 // TestSameLogSameState applies random logs. However a log is cut into batches, whichever
 // entries are delivered twice, and wherever there are restarts, snapshots and restores, the
 // visible state must be the same to the byte, and each command must have the same result.
-//
-//test:long
 func TestSameLogSameState(t *testing.T) {
+	testenv.Long(t)
 	testRandomLogs(t, storage.NewestLevel)
 }
 
-//test:long
 func TestSameOldLogSameState(t *testing.T) {
+	testenv.Long(t)
 	testRandomLogs(t, firstLevel, command.DocumentKeysLevel)
 }
 

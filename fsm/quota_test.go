@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const (
@@ -395,14 +396,13 @@ func genByEmbedder(t *rapid.T, m *command.Mutation) {
 
 // This is TestSameLogSameState for logs with quotas. Instead of a model, it checks each command against the usage that
 // the documents have before and after it.
-//
-//test:long
 func TestSameLogSameStateWithQuotas(t *testing.T) {
+	testenv.Long(t)
 	testRandomLogsWithQuotas(t, storage.NewestLevel, storage.NewestLevel)
 }
 
-//test:long
 func TestSameOldLogSameStateWithQuotas(t *testing.T) {
+	testenv.Long(t)
 	testRandomLogsWithQuotas(t, firstLevel, command.QuotaLevel, command.DefaultQuotaLevel)
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // searchWorld changes a collection at random, and compares searches with ones that read the
@@ -737,8 +738,6 @@ func newSearchWorld(t *testing.T, seed uint64) *searchWorld {
 
 // TestSearchEqualsBruteForce changes documents in every way, with restarts and restores in
 // between.
-//
-//test:long
 func TestSearchEqualsBruteForce(t *testing.T) {
 	t.Parallel()
 	seeds, rounds := uint64(3), 150
@@ -772,9 +771,8 @@ func TestSearchEqualsBruteForce(t *testing.T) {
 
 // A search sees the state of the index that it returns, whatever is committed, merged,
 // reindexed or restored meanwhile.
-//
-//test:long
 func TestSearchesDuringCommits(t *testing.T) {
+	testenv.Long(t)
 	const searchers, rounds, most = 2, 150, 400
 	type answer struct {
 		q   *searchFor

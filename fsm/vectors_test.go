@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Clients change a document while a model computes vectors for its texts.
@@ -243,8 +244,8 @@ func returned(content string, byEmbedder *bool) *command.SnippetInput {
 	return s
 }
 
-//test:long
 func TestAnEmbeddersVectorsStayItsOwn(t *testing.T) {
+	testenv.Long(t)
 	unnamed, another := returned("x", nil), returned("x", nil)
 	unnamed.Model, another.Vector = "", snippet.VectorOf([]float32{2, 1})
 	embeddings := embed("d", 2, 0)

@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/query"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // atomicPoints is how many points the manual promises to change atomically.
@@ -61,8 +62,8 @@ const (
 	oldChunks = `{"filter":{"must":[{"key":"old","match":{"value":1}},{"key":"m.old","match":{"value":1}}]}}`
 )
 
-//test:long
 func TestQdrantChangesManyPointsAtomically(t *testing.T) {
+	testenv.Long(t)
 	// With their vectors, the points don't fit into one command.
 	const dimension, textBytes = 1024, 1000
 	n, ids := startWithChunks(t, dimension, textBytes)
@@ -110,9 +111,8 @@ func TestQdrantChangesManyPointsAtomically(t *testing.T) {
 }
 
 // Each of these takes one command, whatever else is written.
-//
-//test:long
 func TestQdrantWritesOfOneCommand(t *testing.T) {
+	testenv.Long(t)
 	for _, c := range []struct {
 		textBytes          int
 		method, path, body string
@@ -193,8 +193,8 @@ func TestQdrantChangeThatKeepsLosingChangesNothing(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":3}`)
 }
 
-//test:long
 func TestQdrantLimitsOfAFilter(t *testing.T) {
+	testenv.Long(t)
 	const maxConditions = 100_000
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)
@@ -231,8 +231,8 @@ func TestQdrantDeletionByIDsLeavesNoPartOfAnUpsert(t *testing.T) {
 	n.wantResult(t, pointsPath+"/count", `{}`, `{"count":0}`)
 }
 
-//test:long
 func TestQdrantChangeOfLargePayloadsStaysWholeIfAllAreOvertaken(t *testing.T) {
+	testenv.Long(t)
 	n, ids := startWithChunks(t, 2, 5000)
 	var commands int
 	n.onPropose = func(_ context.Context, cmd *command.Command) error {

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // What filters, scores and payloads mean is tested against Qdrant's client, in internal/qdrant/tests.
@@ -87,8 +88,8 @@ func TestQdrantTakesAQueryWithoutPrefetchScores(t *testing.T) {
 	n.wantResult(t, pointsPath+"/query/batch", `{"searches":[`+query+`]}`, `[{"points":[]}]`)
 }
 
-//test:long
 func TestQdrantHasNoPageLimits(t *testing.T) {
+	testenv.Long(t)
 	const total = 2*snippet.MaxPage + 100
 	n := startNode(t, nil)
 	n.result(t, "PUT", "/collections/c", plane)

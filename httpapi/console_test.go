@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // get asks a node for a path as a browser or a program does.
@@ -72,8 +73,8 @@ func consoleProgram(t *testing.T) *apitest.Program {
 	return p
 }
 
-//test:clients
 func TestConsoleTypes(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p := consoleProgram(t)
 	if err := os.CopyFS(filepath.Join(p.Dir, "console"), os.DirFS("internal/console")); err != nil {
@@ -85,6 +86,7 @@ func TestConsoleTypes(t *testing.T) {
 // findBrowser returns the path of Chromium, or skips the test.
 func findBrowser(t *testing.T) string {
 	t.Helper()
+	testenv.PreventCaching()
 	for _, name := range browsers {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
@@ -100,24 +102,24 @@ func measured(o *settings) {
 	o.Registerer, o.Gatherer = registry, registry
 }
 
-//test:clients
-func TestConsoleEditsLoseNothingInSilence(t *testing.T) {
+func TestConsoleEditsLoseNothingInSilence_Timed(t *testing.T) {
+	testenv.Timed(t)
 	t.Parallel()
 	browser := findBrowser(t)
 	n := startNode(t, func(o *settings) { o.RootToken, o.Embedders = rootToken, unlimitedModels{} })
 	consoleProgram(t).Run(t, "node", "edits.js", browser, n.url, rootToken)
 }
 
-//test:clients
-func TestConsoleImportsChangeOnlyWhatTheyName(t *testing.T) {
+func TestConsoleImportsChangeOnlyWhatTheyName_Timed(t *testing.T) {
+	testenv.Timed(t)
 	t.Parallel()
 	browser := findBrowser(t)
 	n := startNode(t, func(o *settings) { o.RootToken = rootToken })
 	consoleProgram(t).Run(t, "node", "imports.js", browser, n.url, rootToken)
 }
 
-//test:clients
-func TestConsoleShowsEachTokenWhatIsItsOwn(t *testing.T) {
+func TestConsoleShowsEachTokenWhatIsItsOwn_Timed(t *testing.T) {
+	testenv.Timed(t)
 	t.Parallel()
 	browser := findBrowser(t)
 	n := startNode(t, func(o *settings) {
@@ -127,8 +129,8 @@ func TestConsoleShowsEachTokenWhatIsItsOwn(t *testing.T) {
 	consoleProgram(t).Run(t, "node", "views.js", browser, n.url, rootToken)
 }
 
-//test:clients
-func TestConsoleInABrowser(t *testing.T) {
+func TestConsoleInABrowser_Timed(t *testing.T) {
+	testenv.Timed(t)
 	t.Parallel()
 	browser := findBrowser(t)
 	p := consoleProgram(t)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Pages with snippets have a size limit. Together they contain every document.
@@ -150,9 +151,8 @@ func TestDeleteByFilter(t *testing.T) {
 }
 
 // The client of an interrupted export gets an error.
-//
-//test:long
 func TestInterruptedExport(t *testing.T) {
+	testenv.Long(t)
 	n := startNode(t, nil)
 	text := strings.Repeat("x", 250_000)
 	for i := range 200 {

@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // These tests are about calls of forget whose history doesn't fit into one batch.
@@ -83,8 +84,8 @@ func (n *node) permanentDocuments(t *testing.T) (permanent int) {
 	}
 }
 
-//test:long
 func TestALongHistoryIsErasedWhicheverCommandHasFailed(t *testing.T) {
+	testenv.Long(t)
 	for _, finisher := range []string{"a retry", "the leader"} {
 		t.Run(finisher, func(t *testing.T) {
 			n := startNode(t, nil)
@@ -122,9 +123,8 @@ func TestALongHistoryIsErasedWhicheverCommandHasFailed(t *testing.T) {
 
 // The first attempt pauses before it reads, or before one of its commands. Meanwhile a retry gets its response, and the
 // history is stored again.
-//
-//test:long
 func TestALateAttemptSparesAHistoryThatWasStoredAgain(t *testing.T) {
+	testenv.Long(t)
 	n := startNode(t, nil)
 	var left atomic.Int32
 	var key []string
@@ -177,8 +177,8 @@ func TestARateLimitCountsACallOfSeveralCommandsOnce(t *testing.T) {
 	n.want(t, 200, nil, "POST", forgetPath, `{"ids":["v0"]}`)
 }
 
-//test:long
 func TestARetriedForgetSaysNothingUntrue(t *testing.T) {
+	testenv.Long(t)
 	retry := func(t *testing.T, n *node, ids []string) (first, second wire.ForgetResult) {
 		body := toJSON(t, wire.ForgetInput{IDs: ids})
 		n.want(t, 200, &first, "POST", forgetPath, body, wire.HeaderIdempotencyKey, "key")

@@ -267,7 +267,6 @@ type tripModel struct {
 	calls  []string
 }
 
-//test:long
 func TestRandomHistoriesKeepPermanentFacts(t *testing.T) {
 	n := startNode(t, nil)
 	seeds := 40

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // folderList returns the body of a sync of n files.
@@ -19,8 +20,8 @@ func folderList(n int) string {
 
 const wikiSyncPath = "/v1/collections/c/sync?source=wiki"
 
-//test:long
 func TestASmallNodeComparesALargeFolder(t *testing.T) {
+	testenv.Long(t)
 	n := startNode(t, func(o *settings) {
 		o.MemoryLimit = 256 << 20
 		o.BodyMemory = 16 << 20

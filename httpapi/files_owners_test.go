@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // ownedRows returns JSON lines for rows that are given as OWNER or OWNER/ID. The owner "-" is none.
@@ -58,8 +59,8 @@ func (n *node) storeAsReleased(t *testing.T, rows, metadata string) {
 	n.want(t, 200, nil, "POST", "/v1/collections/c/batch", `{"operations":[`+strings.Join(operations, ",")+`]}`)
 }
 
-//test:long
 func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
+	testenv.Long(t)
 	const (
 		global   = `{"ids":"global"}`
 		perOwner = `{"ids":"per_owner"}`
@@ -136,9 +137,8 @@ func TestSyncOfRowsThatNameTheirOwner(t *testing.T) {
 
 // Bob and Eve each upload their own f.jsonl. A third f.jsonl has rows for several owners, including Bob. Syncing the
 // third file must leave the first two alone.
-//
-//test:long
 func TestSyncOfRowsThatNameTheirOwnerLeavesTheOwnersOwnFiles(t *testing.T) {
+	testenv.Long(t)
 	const file = "name=f.jsonl&sync=true"
 	now := func(t *testing.T, n *node, rows string) { n.upload(t, file, ownedRows(rows)) }
 	released := func(t *testing.T, n *node, rows string) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // A retry may reach a node of another release than its first attempt did, so the pieces of a file must keep their
@@ -60,8 +61,8 @@ func (denseModel) TokenLimit(string) (int, func(title, text string) int) {
 	return 256, func(_, text string) int { return 2 * strings.Count(text, "q") }
 }
 
-//test:long
 func TestATextIsContinuedIfFittingItToTheModelAddsSnippets(t *testing.T) {
+	testenv.Long(t)
 	dense := "# a\n" + strings.Repeat("qqq ", 50) + "\n" // one snippet for the importer, and two for the model
 	sections := func(n int) string {
 		var text strings.Builder

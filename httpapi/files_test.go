@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const filesPath = "/v1/collections/c/files"
@@ -136,9 +137,8 @@ func TestUploadWithRefusedDocuments(t *testing.T) {
 }
 
 // Wherever an upload is interrupted, its retry applies each step once: it doesn't undo what was changed in between.
-//
-//test:long
 func TestRetriedUploadIsAppliedOnce(t *testing.T) {
+	testenv.Long(t)
 	long, _ := json.Marshal(map[string]string{"id": "long", "text": longText(9000)})
 	file := `{"id":"first","text":"x"}` + "\n" + `{"id":"second","text":"x"}` + "\n" + string(long) + "\n" +
 		`{"id":"last","text":"x"}`

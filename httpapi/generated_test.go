@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // generatedClient copies a program that uses a client generated from openapi.json.
@@ -18,8 +19,8 @@ func generatedClient(t *testing.T, name, unchecked string) *apitest.Program {
 	return p
 }
 
-//test:clients
 func TestGeneratedGoClient(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p := generatedClient(t, "go", "the Go client made of openapi.json")
 	p.Install(t, "go", "mod", "download")
@@ -31,8 +32,8 @@ func TestGeneratedGoClient(t *testing.T) {
 	p.Run(t, "go", "run", ".", n.url)
 }
 
-//test:clients
 func TestGeneratedTypeScriptClient(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	p := generatedClient(t, "typescript", "the lint of openapi.json, and the TypeScript client made of it")
 	p.InstallNode(t)

@@ -18,17 +18,14 @@ import (
 
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // With HTTP/2, a passed deadline ends a request even if nobody reads or writes, and all requests of a
 // client share a connection. If the node itself delays two imports for longer than a client may pause, they
 // must not time out, and other writes must not be blocked.
-//
-//test:timed
-func TestSlowImportsOverHTTP2(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+func TestSlowImportsOverHTTP2_Timed(t *testing.T) {
+	testenv.Timed(t)
 	const lines, idle = 500, time.Second
 	var body strings.Builder // larger than all buffers
 	for i := range lines {

@@ -22,6 +22,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // lines returns how many import lines had this outcome at the node.
@@ -119,12 +120,8 @@ func TestImportThatEndsEarlyAnswersAllLines(t *testing.T) {
 
 // The first line is being written, and the second waits for it. Shutdown finishes the first and refuses the
 // second. The third is being written too, which shows that the second has been read.
-//
-//test:long
 func TestShutdownDuringAnImport(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	for name, at := range map[string]int{"leader": 0, "follower": 1} {
 		t.Run(name, func(t *testing.T) {
 			leader, follower := startPair(t, nil)
@@ -286,8 +283,8 @@ func (n *node) sendFirst(tb testing.TB, query string) (answers int, last wire.Im
 	return answers, parseLines(tb, text)[0]
 }
 
-//test:timed
-func TestImportWhoseAnswersAreNotRead(t *testing.T) {
+func TestImportWhoseAnswersAreNotRead_Timed(t *testing.T) {
+	testenv.Timed(t)
 	leader, follower := startPair(t, func(o *settings) { o.Import.Stall = 200 * time.Millisecond })
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
 		answers, last := n.sendFirst(t, "")
@@ -298,8 +295,8 @@ func TestImportWhoseAnswersAreNotRead(t *testing.T) {
 	}
 }
 
-//test:long
 func TestImportWithErrorsOnly(t *testing.T) {
+	testenv.Long(t)
 	leader, follower := startPair(t, nil)
 	for name, n := range map[string]*node{"leader": leader, "follower": follower} {
 		answers, last := n.sendFirst(t, "?results=errors")

@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // imported sends an import and returns the answers.
@@ -206,12 +207,8 @@ func TestImportAnswersWhileItReads(t *testing.T) {
 }
 
 // If a client never reads the answers, the server must stop reading lines.
-//
-//test:long
 func TestImportBackpressure(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	n := startNode(t, func(o *settings) {
 		o.Import.Window, o.Import.Idle, o.Import.Stall = 8, 500*time.Millisecond, 2*time.Second
 	})

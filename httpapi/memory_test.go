@@ -15,6 +15,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // costlyBody is a pattern of a body that takes much memory for its size. The part between « and » is repeated, with
@@ -230,11 +231,8 @@ func (n *node) sendTogether(t *testing.T, clients int, r *route, path, body stri
 	all.Wait()
 }
 
-//test:long
 func TestNoBodyTakesANodePastItsMemory(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	testenv.Long(t)
 	t.Run("all routes", func(t *testing.T) { sendCostlyBodies(t, 16<<20, costlyBodies()) })
 	t.Run("the largest metadata in a body", func(t *testing.T) {
 		sendCostlyBodies(t, 64*snippet.MaxMetadataBytes, largestMetadataBodies())

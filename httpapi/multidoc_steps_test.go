@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const (
@@ -233,9 +234,8 @@ func TestASyncKeepsTheDocumentsThatChangeBeforeItDeletesThem(t *testing.T) {
 
 // The first attempt of a request pauses before one of its reads or commands. Meanwhile a second attempt with the same
 // key is answered, and the program writes the documents again. The test tries every such moment.
-//
-//test:long
 func TestALateAttemptChangesNothingThatWasWrittenAfterTheResponse(t *testing.T) {
+	testenv.Long(t)
 	const documents = 3 * stepDocuments
 	for name, request := range map[string]struct{ method, path, body string }{
 		"an owner's deletion":  {"DELETE", stepsPath + ofAna, ""},

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // keyedRequest is a request below the collection c, which has the documents d, a.md, b.md and t.csv:1.
@@ -66,9 +67,8 @@ func deleteAllBut(names ...string) string {
 }
 
 // Once a request with a key has got a 2xx, no attempt of it changes what is written afterwards.
-//
-//test:long
 func TestALateAttemptOfAnyKeyedRequestChangesNothing(t *testing.T) {
+	testenv.Long(t)
 	const collection = "/v1/collections/c"
 	n := startNode(t, func(o *settings) { o.Embedders = replayModels{} })
 	write := func(text string, files ...string) {

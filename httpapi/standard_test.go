@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // sampleDocument has more snippets than the server reads at once.
@@ -72,8 +73,8 @@ func TestPostWithAnExistingID(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestTransferLeader(t *testing.T) {
+func TestTransferLeader_Timed(t *testing.T) {
+	testenv.Timed(t)
 	n := startNode(t, nil)
 	lead := func(l contract.LeaderInfo) func(string) error {
 		return func(string) error { n.setLeader(l); return nil }

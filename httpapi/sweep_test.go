@@ -13,13 +13,13 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/write"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // A deletion or update by filter may take many requests. Together they read each non-matching document only twice,
 // instead of once per request.
-//
-//test:long
 func TestSweepsGoOnWhereTheyEnded(t *testing.T) {
+	testenv.Long(t)
 	const documents = 4*snippet.MaxOwnerDelete + 600
 	for _, sweep := range []struct{ method, body string }{
 		{http.MethodDelete, ""},

@@ -17,6 +17,7 @@ import (
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/internal/transport"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestReplayedAnswers(t *testing.T) {
@@ -287,8 +288,8 @@ func TestExpiredWriteIsNotProposed(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestReadTimeouts(t *testing.T) {
+func TestReadTimeouts_Timed(t *testing.T) {
+	testenv.Timed(t)
 	n := startNode(t, nil)
 	n.want(t, 201, nil, "PUT", "/v1/collections/c", "")
 	var seen contract.Consistency

@@ -161,9 +161,7 @@ func (s *windowSearch) check(t *testing.T, st *Store, analyzer snippet.Analyzer)
 
 // Searches with every option run in collections of every analyzer, while commits add and delete non-ASCII texts and the
 // text index writes and merges segments. Under the race detector, this finds state that goroutines share by mistake.
-//
-//test:race
-func TestConcurrentWritesAndSearches(t *testing.T) {
+func TestConcurrentWritesAndSearches_Race(t *testing.T) {
 	o := small()
 	o.SegmentSnippets = 10
 	st := openStore(t, t.TempDir(), o)

@@ -19,6 +19,7 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/faulttest"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 var everyFault = flag.Bool("every-fault", false, "make each read fail in turn, not only a sample of them")
@@ -165,9 +166,8 @@ func digestOfRows(n *rocks.DB, cf, direction int) (string, error) {
 
 // RocksDB swallows some read errors during a scan, and silently skips the rest of that level's rows (see
 // native_reads.cc).
-//
-//test:long
 func TestAScanWithAFailedReadIsCompleteOrFails(t *testing.T) {
+	testenv.Long(t)
 	o := manyFiles()
 	o.ReadOnly = true
 	dir := layeredDB(t)
@@ -283,9 +283,8 @@ func (q question) ask(ctx context.Context, db *DB) (string, error) {
 
 // If a disk read fails during a request, the request must either fail or return the right result. A later request must
 // return the right result, which shows that no index or cache has kept incomplete data.
-//
-//test:long
 func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
+	testenv.Long(t)
 	dir := layeredDB(t)
 	for name, q := range questions(t) {
 		var want string
@@ -319,9 +318,8 @@ func TestARequestWithAFailedReadIsRightOrFails(t *testing.T) {
 
 // A failed disk read during a compaction loses no data. If the compaction fails, the next commit fails too, which stops
 // the node.
-//
-//test:long
 func TestACompactionWithAFailedReadLosesNothing(t *testing.T) {
+	testenv.Long(t)
 	dir := layeredDB(t)
 	restartAndRead := func(db *DB) (digests string, err error) {
 		if err := db.Close(); err != nil {

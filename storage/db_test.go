@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // TestCommitRules checks S1 and S2, and that a batch can be committed only once.
@@ -229,9 +230,8 @@ func TestDeleteCollection(t *testing.T) {
 
 // TestCheckpointWhileWriting takes checkpoints during commits. Each must be the complete state
 // of one commit.
-//
-//test:long
 func TestCheckpointWhileWriting(t *testing.T) {
+	testenv.Long(t)
 	o := small()
 	db := openDB(t, t.TempDir(), o)
 	stop, done := make(chan struct{}), make(chan struct{})

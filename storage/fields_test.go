@@ -8,13 +8,13 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // A filter finds the same documents with and without the filter index, even if each of its conditions alone matches
 // many documents.
-//
-//test:long
 func TestFiltersFindWhatFewDocumentsHave(t *testing.T) {
+	testenv.Long(t)
 	withAndWithoutFilterIndex(t, testFiltersFindWhatFewDocumentsHave)
 }
 

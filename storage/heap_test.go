@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // unexplainedHeap returns the live heap that the database's figures of its caches and indexes don't account for.
@@ -35,9 +36,8 @@ func randomProse(random *rand.Rand, words int) string {
 }
 
 // Memory that no figure counts is in no budget either, so with enough collections it takes a node past its limit.
-//
-//test:long
 func TestTheStatisticsExplainTheHeapOfManyCollections(t *testing.T) {
+	testenv.Long(t)
 	const (
 		collections        = 300
 		bytesPerCollection = 6 << 10

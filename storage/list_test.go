@@ -13,14 +13,14 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // TestEachDocumentIsListedOnce reads listings with all orders and filters in pages of random
 // sizes. Documents are added between the pages. Those that exist all the time must be listed
 // exactly once, in order.
-//
-//test:long
 func TestEachDocumentIsListedOnce(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	db := openDB(t, t.TempDir(), small())
 	run := 0

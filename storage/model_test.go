@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // model has the expected state in maps.
@@ -95,9 +96,8 @@ var (
 )
 
 // TestModel compares batches, views and restarts with the model.
-//
-//test:long
 func TestModel(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	opts := small()
 	// With tiny memtables, the data is soon on all levels of RocksDB.

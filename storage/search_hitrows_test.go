@@ -13,6 +13,7 @@ import (
 	"github.com/snipdb/snipdb/storage/search"
 	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func openWithRowCache(t *testing.T, limitBytes int64) *DB {
@@ -146,9 +147,8 @@ func changeAtRandom(t *testing.T, b *Batch, r *rand.Rand, nowMs int64) {
 
 // Some searches run as soon as they have their view, and others several commits later. So old views fill the cache that
 // new views read, and vice versa.
-//
-//test:long
 func TestSearchesFindTheSameWithTheRowCache(t *testing.T) {
+	testenv.Long(t)
 	for _, cacheBytes := range []int64{32 << 10, 4 << 20} { // the first is overwritten many times
 		db := openWithRowCache(t, cacheBytes)
 		r := rand.New(rand.NewPCG(1, uint64(cacheBytes)))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // storeNotes gives a store some of the notes, each with up to three snippets.
@@ -77,8 +78,8 @@ func storeNotesWith(t *testing.T, dim int, notes []int) *Store {
 	return st
 }
 
-//test:long
 func TestASearchInSeveralDatabasesIsThatInOne(t *testing.T) {
+	testenv.Long(t)
 	t.Run("exact fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 4) })
 	t.Run("quantized fusion scores", func(t *testing.T) { compareSeveralWithOne(t, 64) })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // loggedQueue is a SearchQueue that admits all, and logs its calls under its limits.
@@ -49,8 +50,8 @@ func TestSearchesWaitInTheQueuesOfTheOptions(t *testing.T) {
 	}
 }
 
-//test:long
 func TestALargeOwnersLaterSearchesAreThrottledWhileItsCollectionLoads(t *testing.T) {
+	testenv.Long(t)
 	var calls []string
 	o := small()
 	o.NewSearchQueue = func(permits, reserve int) SearchQueue {

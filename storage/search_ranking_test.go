@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const dayMs = int64(24 * time.Hour / time.Millisecond)
@@ -320,9 +321,8 @@ func TestRecencyCountsFromTheRenewalAndNotFromTheFuture(t *testing.T) {
 }
 
 // Pages are parts of one list, and min_relevance only takes hits out of that list.
-//
-//test:long
 func TestPagesAgreeWithTimeAndRelevance(t *testing.T) {
+	testenv.Long(t)
 	var notes []int
 	for note := range 400 {
 		notes = append(notes, note)

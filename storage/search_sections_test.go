@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
-//test:long
 func TestTheSectionThatAQueryNamesBeginsTheHits(t *testing.T) {
+	testenv.Long(t)
 	const steps = "\n\nStop all nodes, move their directories away, and run the command on one machine."
 	for _, c := range []struct{ heading, query, want string }{
 		{"Restore", "how do I restore a backup", "page#4"},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // openWithoutFilterIndex opens a database that has no memory for filter indexes.
@@ -79,9 +80,8 @@ func putNote(t *testing.T, b *Batch, c *snippet.Collection, d snippet.Document, 
 
 // Whatever a filter keeps, and however badly these documents match the query, a search returns the best of them. Here
 // the later documents are the worse hits, by text and by vector.
-//
-//test:long
 func TestFiltersThatKeepOnlyTheWorstHits(t *testing.T) {
+	testenv.Long(t)
 	withAndWithoutFilterIndex(t, func(t *testing.T, db *DB, ready func(*snippet.Collection)) {
 		const n, now = 4000, 50
 		var c *snippet.Collection

@@ -19,6 +19,7 @@ import (
 	"github.com/snipdb/snipdb/storage/search/textindex"
 	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // searched opens a database whose text index has segments of ten snippets.
@@ -249,8 +250,8 @@ func TestCachedVectorsStayBelowTheirLimit(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestReindexAfterMostSnippetsWereDeleted(t *testing.T) {
+func TestReindexAfterMostSnippetsWereDeleted_Timed(t *testing.T) {
+	testenv.Timed(t)
 	db := searched(t, t.TempDir())
 	var c *snippet.Collection
 	commit(t, db, func(b *Batch) {
@@ -390,8 +391,8 @@ func TestCrashAfterReindex(t *testing.T) {
 	}
 }
 
-//test:long
 func TestADamagedTextIndexIsFoundAndRebuilt(t *testing.T) {
+	testenv.Long(t)
 	counts := func(number uint64, others ...int64) []byte {
 		row := binary.AppendUvarint(nil, number)
 		for _, n := range others { // snippets, words, vectors

@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/rank"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // createdDay returns the day of a document of storeTalks: one for each day from 1970 on, but the last is years later.
@@ -72,8 +73,8 @@ func storeTalks(t *testing.T, keeps func(doc int) bool) *Store {
 	return st
 }
 
-//test:long
 func TestSeveralDatabasesUnderstandWhatOneDoes(t *testing.T) {
+	testenv.Long(t)
 	one := storeTalks(t, func(int) bool { return true })
 	stores := []*Store{
 		storeTalks(t, func(doc int) bool { return doc%4 == 0 }), // has no turns

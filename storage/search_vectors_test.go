@@ -18,6 +18,7 @@ import (
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/search/vectorcache"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // embed makes a collection with one vector for each document, of a number of owners.
@@ -86,8 +87,8 @@ func (v heldVectorView) Digests(coll uint32, owner *snippet.Owner) ([]vectorcach
 	return v.View.Digests(coll, owner)
 }
 
-//test:long
 func TestALargeOwnerIsSearchedInTheSpillFileWhileItsCollectionLoads(t *testing.T) {
+	testenv.Long(t)
 	const documents, owners, dim = 3300, 3, 1024
 	db := openDB(t, t.TempDir(), small())
 	embed(t, db, "c", documents, owners, dim)
@@ -204,9 +205,8 @@ func idsOf(r *snippet.SearchResult) (ids []string) {
 
 // An approximate search misses few of the nearest vectors, and its result is marked as approximate. No hit appears on
 // two pages.
-//
-//test:long
 func TestApproximateSearch(t *testing.T) {
+	testenv.Long(t)
 	const documents, dim = 12_000, 256
 	db := openDB(t, t.TempDir(), small())
 	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = documents / 2 })
@@ -314,9 +314,8 @@ func TestTheCollectionAllowsApproximateSearches(t *testing.T) {
 }
 
 // If so many vectors are equal that the index can't tell which are the nearest, the search falls back to an exact scan.
-//
-//test:long
 func TestApproximateSearchAmongEqualVectors(t *testing.T) {
+	testenv.Long(t)
 	const documents, equal = 6000, 500
 	db := openDB(t, t.TempDir(), small())
 	reopenVectors(db, func(o *vectorcache.Options) { o.ApproximateFrom = 1 })
@@ -367,9 +366,8 @@ func (d countedDB) View() (search.View, error) {
 
 // A hybrid search fuses on quantized scores, and reads the stored vectors only of the hits that it returns. Their
 // similarities and min_similarity stay exact, and the result is the same without a cache.
-//
-//test:long
 func TestHybridSearchReadsOnlyTheVectorsOfItsHits(t *testing.T) {
+	testenv.Long(t)
 	const documents, dim = 2000, 96
 	db := openDB(t, t.TempDir(), small())
 	next := aroundTopics(rand.New(rand.NewPCG(1, 1)), dim, 10)
@@ -542,9 +540,8 @@ func replaceVector(tb testing.TB, b *Batch, c *snippet.Collection, id string, v 
 // At startup, the cache checks the spill file against the digests in the snippets' meta rows, and reads from the
 // database only the vectors that the file lacks. A restored state has no spill file. Searches find the same hits in
 // every case, even if the vectors don't fit into memory and stay in the file.
-//
-//test:long
 func TestAStartReadsTheSpillFile(t *testing.T) {
+	testenv.Long(t)
 	const documents, dim, newest = 5000, 256, 2048 // the newest vectors may not be in the file yet
 	r := rand.New(rand.NewPCG(1, 1))
 	dir := t.TempDir()
@@ -676,9 +673,8 @@ func TestSearchesAtAnyMemoryLimit(t *testing.T) {
 }
 
 // A node that has no memory for its vectors has none for the filter index either.
-//
-//test:long
 func TestSpilledVectorsAreSearchedApproximatelyWithoutAFilterIndex(t *testing.T) {
+	testenv.Long(t)
 	const documents, dim = 12_000, 256
 	db := openDB(t, t.TempDir(), small())
 	db.filters.SetLimit(0)

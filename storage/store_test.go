@@ -13,6 +13,7 @@ import (
 	"github.com/linxGnu/grocksdb"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // fill writes a state with a tag, by which tests recognize it.
@@ -149,9 +150,8 @@ var spoiled = map[string]func(t *testing.T, st *Store, scratch string){
 
 // TestFailedInstallKeepsTheOldState installs damaged directories. Readers and the writer must still
 // have the old state, also after a restart, and no files may be left.
-//
-//test:long
 func TestFailedInstallKeepsTheOldState(t *testing.T) {
+	testenv.Long(t)
 	for name, spoil := range spoiled {
 		t.Run(name, func(t *testing.T) {
 			dir, o := t.TempDir(), small()
@@ -276,9 +276,8 @@ func TestOpenStoreRemovesOnlyWhatACrashLeft(t *testing.T) {
 }
 
 // OpenStore must not guess which database is the live one.
-//
-//test:long
 func TestOpenStoreWithoutAValidPointer(t *testing.T) {
+	testenv.Long(t)
 	o := small()
 	s := newShared(t, o)
 	start := func(t *testing.T, commit bool) string {

@@ -1,4 +1,4 @@
-# The same gate as .ci/run on any other machine, followed by the packages. cluster/TESTING.md describes both.
+# The checks of .ci/run and the packages, as parallel jobs. cluster/TESTING.md describes them.
 # For a tag, the workflow also drafts a release: see deploy/manual/reference/BUILDING.md.
 name: CI
 
@@ -18,7 +18,30 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        make:
+          - lint
+          - test
+          - test-unit test-mutants
+          - test-timed test-race
+          - test-clusters FOLDERS=./cluster
+          - test-clusters FOLDERS=./cluster/shards
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/backups
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/clients
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/documents
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/guides
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/nodes
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/shards
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/smoke
+          - test-clusters FOLDERS=./cmd/internal/test/e2e/upgrade
+          - test-clusters FOLDERS=./cmd/internal/test/reach
+          - test-clusters FOLDERS=./cmd/internal/test/compare/grown
+          - test-clusters FOLDERS=./cmd/internal/test/chaos
+          - test-clusters FOLDERS=./cmd/internal/test/crashmatrix
+          - package
     # Debian 12 has RocksDB 7.8, and Ubuntu doesn't. The container is privileged because tests mount file systems and
     # create network namespaces. Its init process reaps the orphans of the processes that tests kill.
     container:
@@ -56,47 +79,46 @@ jobs:
           path: |
             /go/pkg/mod
             ~/.cache
-          key: gate-${{ hashFiles('go.sum', 'Makefile', 'httpapi/*/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
+          key: gate-${{ hashFiles('go.sum', 'Makefile', '.ci/lint', 'httpapi/*/*/requirements-dev.txt', 'httpapi/clients/typescript/package-lock.json') }}
           restore-keys: gate-
 
       # Debian's mirrors may have dropped the source of the image's glibc, which a release must offer.
       - name: Install the current glibc for a release
-        if: github.ref_type == 'tag'
+        if: matrix.make == 'package' && github.ref_type == 'tag'
         run: |
           apt-get update -qq
           apt-get install -y -qq --no-install-recommends libc6-dev
 
-      - name: Lint and test
-        run: bash .ci/run
+      - name: make ${{ matrix.make }}
+        run: bash .ci/run ${{ matrix.make }}
 
       - name: Keep the output of the tests
         if: failure()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
-          name: test-output
+          name: test-output-${{ strategy.job-index }}
           path: bin/test/*.json
 
-      - name: Build the packages
-        run: make package
-
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: matrix.make == 'package'
         with:
           name: packages
           path: bin/packages
           if-no-files-found: error
 
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: matrix.make == 'package'
         with:
           name: wheel
           path: bin/wheel
           if-no-files-found: error
 
       - name: Pack the sources that a release must offer
-        if: github.ref_type == 'tag'
+        if: matrix.make == 'package' && github.ref_type == 'tag'
         run: make source
 
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        if: github.ref_type == 'tag'
+        if: matrix.make == 'package' && github.ref_type == 'tag'
         with:
           name: source
           path: bin/source

@@ -21,6 +21,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // memory is a node that leads, with collections in memory.
@@ -290,9 +291,8 @@ func embedding(t *testing.T, n *memory, m *fakeModel, options Options) (e *Embed
 
 // Servers report a text that they can't embed with all kinds of statuses, and fail the whole call because of it. All
 // other texts must get their vectors promptly, and the bad text must be retried only rarely.
-//
-//test:long
 func TestTextsThatAModelRefuses(t *testing.T) {
+	testenv.Long(t)
 	long := strings.Repeat("long ", 700)
 	for _, row := range []struct {
 		name  string

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/snipdb/snipdb/cluster/localuser/usertest"
-	"github.com/snipdb/snipdb/storage/teststep"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func must(t *testing.T, err error) {
@@ -142,7 +142,7 @@ func runsInChild(t *testing.T, namespaces *syscall.SysProcAttr, files ...*os.Fil
 	if !Works() {
 		t.Skip("this kernel doesn't tell a socket's user")
 	}
-	teststep.PreventCaching()
+	testenv.PreventCaching()
 	cmd := exec.Command("/proc/self/exe", "-test.v", "-test.run=^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), inChild+"=1")
 	cmd.SysProcAttr = namespaces

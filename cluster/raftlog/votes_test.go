@@ -8,6 +8,8 @@ import (
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func openTestVotes(t *testing.T, path string) *Votes {
@@ -125,9 +127,7 @@ func TestASecondProcessCantOpenTheVotes(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "vote.db")
 	s := openTestVotes(t, path)
 	defer s.Close()
-	if testing.Short() {
-		t.Skip("waits for the lock's timeout")
-	}
+	testenv.Long(t)
 	if _, err := OpenVotes(path, Options{}); err == nil || errors.Is(err, os.ErrNotExist) {
 		t.Errorf("error is %v", err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // recoverAs gives a running shard a new id, as a recovery does.
@@ -179,9 +180,8 @@ func TestPointInTimeRestoreKeepsTxnsAtomic(t *testing.T) {
 
 // Both shards are restored to several points in time during a migration. Each time they complete the migration, and
 // have each document once.
-//
-//test:long
 func TestRestoredShardsFinishAMove(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first := startNodes(t, Default)[0]
 	for i := range stableDocuments {
@@ -302,9 +302,8 @@ func TestWhichShardsAreAdmitted(t *testing.T) {
 
 // A shard loses the end of its log during a migration, or just after it. From then on, readers find each document
 // exactly once, unless its loss was logged.
-//
-//test:long
 func TestAShardIsRecoveredDuringAMove(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for _, c := range []struct {
 		what    string

@@ -170,9 +170,7 @@ func TestWhichCatalogANewShardKeeps(t *testing.T) {
 
 // Requests refresh the catalog at the same time as the poll does. The file and the copy in memory must both end up with
 // the newest migration.
-//
-//test:race
-func TestCatalogCopiesAreStoredConcurrently(t *testing.T) {
+func TestCatalogCopiesAreStoredConcurrently_Race(t *testing.T) {
 	s := testCatalog(Options{Name: "b", File: filepath.Join(t.TempDir(), "catalog")})
 	c := catalogOf(t, "b")
 	c.ClusterId = "cluster"

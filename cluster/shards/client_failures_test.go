@@ -87,9 +87,7 @@ func wantShardError(t *testing.T, what string, err error, shard string) {
 }
 
 // The connection to a node of another shard ends while that node works on a read.
-//
-//test:race
-func TestANodeDiesDuringARead(t *testing.T) {
+func TestANodeDiesDuringARead_Race(t *testing.T) {
 	t.Parallel()
 	all, relay := startTwoWithDocuments(t)
 	for _, at := range []string{"open", "continue"} {

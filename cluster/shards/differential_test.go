@@ -32,8 +32,6 @@ import (
 // since.
 //
 // The seed fixes the writes and the faults, but not their interleaving with the nodes' background work.
-//
-//test:long
 func TestShardsAnswerAsOne(t *testing.T) {
 	clusters, writes := 6, 300
 	if testing.Short() {

@@ -25,7 +25,7 @@
 //     no single document. It may turn an owner's deletion into one of ids (deleteOwnerByIDs), which deletes only
 //     documents.
 //   - Migration has no failpoints of its own. Its transactions pass the Txn and Part points of
-//     storage/failpoint/points.go, which cmd/internal/test/e2e/shards_test.go arms. A new point needs a constant
+//     storage/failpoint/points.go, which cmd/internal/test/e2e/shards arms. A new point needs a constant
 //     and a row in the table of points.go.
 //   - Describe the step under "Slot migration" in PROTOCOLS.md. TestShardsAnswerAsOne compares shards with a single
 //     state machine while slots move, and migrate_faults_test.go makes the network fail during a migration.

@@ -11,6 +11,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/status"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // startNodesForScans is startNodes with a scanTimeout that a loaded machine doesn't exhaust.
@@ -102,9 +103,8 @@ func (n *node) dropIDEntry(id string) {
 
 // A shard loses the id index entries of documents in other shards, and even their collection. As soon as it serves
 // again, all of these documents are found by their ids.
-//
-//test:long
 func TestARecoveredShardRebuildsItsIDIndex(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	for _, c := range []struct {
 		victim          int
@@ -311,9 +311,8 @@ func TestTheCheckOfTheIDIndexAllowsForAMigration(t *testing.T) {
 
 // Clients give ids to other owners all the time, also in cross-shard transactions. The check must not mistake that for
 // damage.
-//
-//test:long
 func TestTheCheckOfTheIDIndexAllowsForWrites(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := startNodesForScans(t, Default, "b", "c")
 	n := all[0]

@@ -11,9 +11,7 @@ import (
 
 // Id index entries that arrive while a command is in flight share the next command. An invalid entry doesn't fail the
 // others in its batch.
-//
-//test:race
-func TestIDEntriesAreBatched(t *testing.T) {
+func TestIDEntriesAreBatched_Race(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
 	first := all[0]

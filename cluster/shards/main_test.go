@@ -1,8 +1,12 @@
 package shards
 
-import "testing"
+import (
+	"testing"
 
-// TestMain exists only to carry the directive below, which assigns the package's tests to the test step "cluster".
-//
-//test:cluster
-func TestMain(m *testing.M) { m.Run() }
+	"github.com/snipdb/snipdb/storage/testenv"
+)
+
+func TestMain(m *testing.M) {
+	testenv.TakeTurn(6)
+	m.Run()
+}

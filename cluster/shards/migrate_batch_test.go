@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // stalledMove is two shards that exchange half of their slots. Nothing moves until resume is called.
@@ -176,9 +177,8 @@ func (m *stalledMove) recreations() (all []recreation) {
 
 // A batch deletes a document and creates it again while slots move. If the batch is refused on the way, the document is
 // still in its source shard, so no operation may conclude that it has left.
-//
-//test:long
 func TestABatchRecreatesADocumentWhileSlotsMove(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	type batch = []*command.Mutation
 	owner := func(d recreation) *command.Owner { return &command.Owner{Type: "agent", Id: d.oldOwner} }

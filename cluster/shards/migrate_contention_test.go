@@ -29,9 +29,7 @@ const (
 
 // Clients append to several documents per batch, and repeat requests that get no response, while those documents
 // migrate and the network fails. Each append is applied exactly once.
-//
-//test:race
-func TestBusyDocumentsMove(t *testing.T) {
+func TestBusyDocumentsMove_Race(t *testing.T) {
 	t.Parallel()
 	all := []*node{startNode(t, Default)}
 	all[0].stepBytes = stepBytes
@@ -146,9 +144,7 @@ func (n *node) texts(id string) (out []string) {
 }
 
 // Clients write to a collection in both shards without a break. Changes of the collection's settings are not starved.
-//
-//test:race
-func TestSettingsChangeWhileClientsWriteBatches(t *testing.T) {
+func TestSettingsChangeWhileClientsWriteBatches_Race(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}

@@ -8,12 +8,12 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // The network fails again and again while documents move to a new shard. Every list shows each document once.
-//
-//test:long
 func TestMigrationSurvivesNetworkFailures(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := startNodes(t, Default)
 	all[0].stepBytes = 1000 // many steps

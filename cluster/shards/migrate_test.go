@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // stable returns the put of a document that no client changes while it migrates.
@@ -92,9 +93,8 @@ func readOne(ctx context.Context, v View, random *rand.Rand) error {
 
 // Two shards join and one is drained while clients write and read. All responses match those of a single shard, and in
 // the end each document is in exactly one shard.
-//
-//test:long
 func TestMigrationUnderLoad(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default)

@@ -10,13 +10,13 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // A client repeats its writes with their idempotency keys after the ids have gone to other owners' documents. Each
 // write gets its original result, as with one shard, and changes nothing.
-//
-//test:long
 func TestRepeatedWritesTouchNoOtherDocument(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")

@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func remove(id string, missingOK bool) *command.Mutation {
@@ -30,9 +31,8 @@ func (n *node) batch(mutations ...*command.Mutation) *command.Result {
 
 // A batch deletes a document and creates another with the same id, for each combination of the shards of the id, the
 // old owner and the new owner, and also if the old document is missing.
-//
-//test:long
 func TestABatchRecreatesADocument(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := startNodes(t, Default, "b", "c")
 	n := all[0]
@@ -70,9 +70,8 @@ func entries(all []*node) (sum uint64) {
 
 // Batches of the maximum size give all documents of an owner to another owner: after deletions by id, after a deletion
 // by owner, and after a deletion of the collection.
-//
-//test:long
 func TestTheLargestBatchesReassignIDs(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	all := startNodes(t, Default, "b")
 	n := all[0]

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Between a list's views of two shards, a document is deleted in the first shard and its id is reused in the second.
@@ -110,9 +111,8 @@ func TestCursorsOutlastANewShard(t *testing.T) {
 
 // Documents of one batch have the same time. Clients page through them by time while shards join and leave, and must
 // get each document once, in the order of a single page.
-//
-//test:long
 func TestPagingByTimeOutlastsMigrations(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first := startNodeWith(t, Default, func(n *node) { n.stepBytes = stepBytes; n.bootstrap() })
 	all, written := []*node{first}, 0

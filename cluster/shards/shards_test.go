@@ -14,6 +14,7 @@ import (
 	"github.com/snipdb/snipdb/cluster/contract"
 	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Documents are written at one node and read at all others, wherever they are.
@@ -41,9 +42,8 @@ func TestDocumentsAreFoundAtEveryNode(t *testing.T) {
 }
 
 // Random writes at any node have the same results in three shards as in one, and leave the same documents.
-//
-//test:long
 func TestShardsMatchASingleShard(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	one := startNodes(t, Default)[0]
 	all := startNodes(t, Default, "b", "c")
@@ -348,9 +348,7 @@ func TestTxnIsAtomicWhereverTheNetworkFails(t *testing.T) {
 }
 
 // Lists and multi-gets see all of a transaction or none of it, even while it is between two phases.
-//
-//test:race
-func TestListsSeeTxnsAtomically(t *testing.T) {
+func TestListsSeeTxnsAtomically_Race(t *testing.T) {
 	t.Parallel()
 	all := startNodes(t, Default, "b")
 	ids := []string{all[0].idIn(Default), all[0].idIn("b")}

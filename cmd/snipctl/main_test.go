@@ -15,14 +15,15 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 var snipctl = ctltest.Runner(program)
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-//test:timed
-func TestExitCodes(t *testing.T) {
+func TestExitCodes_Timed(t *testing.T) {
+	testenv.Timed(t)
 	for _, c := range []struct {
 		name     string
 		code     wire.Code
@@ -126,9 +127,8 @@ func TestUnreachableNode(t *testing.T) {
 }
 
 // A command that gets no answer says so, and ends sooner than its requests would if no node runs.
-//
-//test:timed
-func TestNoNodeRuns(t *testing.T) {
+func TestNoNodeRuns_Timed(t *testing.T) {
+	testenv.Timed(t)
 	url := ctltest.Unreachable()
 	got := snipctl(t, url, "", "--timeout", "300ms", "search", "c", "text")
 	if got.Code != cli.ExitUnavailable || !strings.Contains(got.ErrOut, "connection refused") {

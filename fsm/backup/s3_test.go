@@ -17,6 +17,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // findMinIO returns the S3 server that .ci/install-servers has installed, or else the one in the PATH.
@@ -90,8 +92,9 @@ func createBucket(t *testing.T, addr, key, secret, name string) {
 	}
 }
 
-//test:clients
 func TestS3(t *testing.T) {
+	testenv.Long(t)
+	testenv.PreventCaching()
 	const key, secret = "backup", "a-secret-that-nobody-may-see"
 	addr := startS3(t, key, secret)
 	createBucket(t, addr, key, secret, "backups")

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Program is a program in httpapi/testdata/clients that uses snipdb with a generated or foreign client. Its
-// test is skipped if a tool or registry is not available; `make test-full` lists such skips.
+// test is skipped if a tool or registry is not available; CI fails on such a skip.
 type Program struct {
 	// Dir is a copy of the program's folder.
 	Dir       string
@@ -22,9 +24,8 @@ type Program struct {
 // NewProgram copies a program. unchecked describes what was not tested if the test is skipped.
 func NewProgram(t *testing.T, folder, unchecked string) *Program {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("installs and runs a program")
-	}
+	testenv.Long(t)
+	testenv.PreventCaching()
 	p := &Program{Dir: t.TempDir(), unchecked: unchecked + ": "}
 	if err := os.CopyFS(p.Dir, os.DirFS(folder)); err != nil {
 		t.Fatal(err)
@@ -35,9 +36,8 @@ func NewProgram(t *testing.T, folder, unchecked string) *Program {
 // InPlace is like NewProgram for a program that runs in its own folder.
 func InPlace(t *testing.T, folder, unchecked string) *Program {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("installs and runs a program")
-	}
+	testenv.Long(t)
+	testenv.PreventCaching()
 	return &Program{Dir: folder, unchecked: unchecked + ": "}
 }
 

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // wrongPin matches pip's error when the registry is reachable but lacks the pinned version.
@@ -16,9 +18,8 @@ var wrongPin = regexp.MustCompile(`from versions: [^n]`)
 // can't be installed. unchecked describes what was not tested then.
 func Python(t *testing.T, requirements, unchecked string) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("installs and runs a program")
-	}
+	testenv.Long(t)
+	testenv.PreventCaching()
 	goMod, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
 		t.Fatalf("go env GOMOD: %v", err)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // ndjson returns documents d1 to dn as NDJSON.
@@ -289,8 +290,8 @@ func TestImportStopsOnCallbackError(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestStalledImportIsResumed(t *testing.T) {
+func TestStalledImportIsResumed_Timed(t *testing.T) {
+	testenv.Timed(t)
 	c := newFakeCluster(t, 1)
 	c.setHook(onFirst(func(n *fakeNode, w http.ResponseWriter, r *http.Request, _ []byte) {
 		_, _ = io.ReadAll(r.Body)
@@ -308,9 +309,7 @@ func TestStalledImportIsResumed(t *testing.T) {
 }
 
 func TestImportMayTakeLongerThanTheTimeout(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	c := newFakeCluster(t, 1)
 	c.setHook(func(n *fakeNode, w http.ResponseWriter, r *http.Request, _ []byte) bool {
 		for i := range 12 {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestWritesGoToTheLeader(t *testing.T) {
@@ -45,8 +46,8 @@ func TestWritesGoToTheLeader(t *testing.T) {
 	})
 }
 
-//test:timed
-func TestLeaderHint(t *testing.T) {
+func TestLeaderHint_Timed(t *testing.T) {
+	testenv.Timed(t)
 	c := newFakeCluster(t, 2)
 	c.leader = 1
 	c.setHook(func(n *fakeNode, w http.ResponseWriter, r *http.Request, _ []byte) bool {
@@ -288,8 +289,8 @@ func TestRefusalAfterALostAnswer(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestFailoverFromAHangingNode(t *testing.T) {
+func TestFailoverFromAHangingNode_Timed(t *testing.T) {
+	testenv.Timed(t)
 	c := newFakeCluster(t, 2)
 	cl := c.client(func(o *Options) { o.AttemptTimeout = time.Second })
 	if _, _, err := cl.PutDocument(t.Context(), "c", "d", content("x")); err != nil {

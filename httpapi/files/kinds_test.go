@@ -548,9 +548,7 @@ func TestLargeObject(t *testing.T) {
 
 // Imports share no mutable state: not in this package, and not in the libraries that decode, decompress, normalize and
 // parse for it. Without the race detector, a shared decoder still shows as a crash or as garbled text.
-//
-//test:race
-func TestConcurrentImports(t *testing.T) {
+func TestConcurrentImports_Race(t *testing.T) {
 	const text = "Grüße aus Köln"
 	encode := func(e encoding.Encoding, s string) string {
 		encoded, err := e.NewEncoder().String(s)

@@ -11,12 +11,12 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/files/internal/limit"
 	. "github.com/snipdb/snipdb/httpapi/files/internal/officetest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // The race detector makes sync.Pool drop items and the compiler allocate more, so this test is left out of such builds.
-//
-//test:long
 func TestSmallFilesThatWouldTakeGigabytes(t *testing.T) {
+	testenv.Long(t)
 	r := strings.Repeat
 	laughs := "---\na0: &a0 [x, x]\n"
 	for i := range 18 {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func firstItem(t *testing.T, name, content string, o Options) Item {
@@ -64,11 +66,8 @@ func TestLinesOfSourceCodeAreExact(t *testing.T) {
 	}
 }
 
-//test:long
 func TestOnlyTheLineOfAnExportMayHaveAnyLength(t *testing.T) {
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
+	testenv.Long(t)
 	one := `{"content":"` + strings.Repeat("x", 1_000_000) + `"}`
 	list := "[" + strings.Repeat(one+",", 69) + one + "]}\n"
 	// This name, like standard input, doesn't tell that there is a document in each line.

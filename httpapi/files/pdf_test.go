@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/snipdb/snipdb/storage/teststep"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // pdfOf returns a PDF file with one page. Its fonts S, W and U map their codes to the private use area, as Word's do.
@@ -46,7 +46,7 @@ func pdfColumnAt(x int, lines string) (page string) {
 
 func needPDFToText(t *testing.T) {
 	t.Helper()
-	teststep.PreventCaching() // the result depends on the installed Poppler
+	testenv.PreventCaching() // the result depends on the installed Poppler
 	if _, err := exec.LookPath("pdftotext"); err != nil {
 		t.Skip("pdftotext is not installed (Debian: poppler-utils)")
 	}

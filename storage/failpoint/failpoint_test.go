@@ -13,16 +13,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // Without the build tag, a function with failpoints must have the same instructions as one
 // without.
-//
-//test:long
 func TestFailpointsCostNothingWithoutTheTag(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds a program twice")
-	}
+	testenv.Long(t)
+	testenv.PreventCaching()
 	plain := probe(t, "")
 	if !slices.Equal(plain["with"], plain["without"]) {
 		t.Errorf("a function with points is compiled to\n%s\nthe same without them to\n%s",
@@ -97,10 +96,10 @@ func sources(t *testing.T, f func(path string, text []byte)) {
 }
 
 // `go test ./...` doesn't set the build tag, so this runs the tests that need it.
-//
-//test:long
 func TestWithTheTag(t *testing.T) {
-	if testing.Short() || Enabled {
+	testenv.Long(t)
+	testenv.PreventCaching()
+	if Enabled {
 		t.Skip("builds the tests a second time")
 	}
 	out, err := exec.Command(

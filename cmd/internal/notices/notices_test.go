@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 const (
@@ -18,9 +20,9 @@ const (
 )
 
 // This also fails when a new dependency has a license that isn't accepted.
-//
-//test:long
 func TestNoticesOfThePrograms(t *testing.T) {
+	testenv.Long(t)
+	testenv.PreventCaching()
 	t.Chdir("../../..")
 	var out strings.Builder
 	if err := run(&out, "v1.2.3", runtime.GOARCH, "gcc"); err != nil {
@@ -114,8 +116,9 @@ func TestLicensesOfAModule(t *testing.T) {
 	}
 }
 
-//test:long
 func TestUnknownLibraryIsRefused(t *testing.T) {
+	testenv.Long(t)
+	testenv.PreventCaching()
 	for _, flag := range []string{"-lreadline", "-l:libreadline.a"} {
 		_, err := librariesOf([]listedPackage{{ImportPath: "example.com/m", CgoLDFLAGS: []string{"-l:libz.a", "-lm", flag}}})
 		if err == nil || !strings.Contains(err.Error(), "example.com/m links "+flag) {

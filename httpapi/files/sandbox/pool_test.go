@@ -16,6 +16,7 @@ import (
 
 	"github.com/snipdb/snipdb/cluster/fair"
 	"github.com/snipdb/snipdb/httpapi/files"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -139,9 +140,8 @@ func TestLongTextsAreSplitInAChild(t *testing.T) {
 }
 
 // Whatever a parser does, the caller gets an error that names the limit, and the pool goes on working.
-//
-//test:long
 func TestFaultsStayInTheChild(t *testing.T) {
+	testenv.Long(t)
 	pool := testPool(t, Options{Memory: func() int64 { return 512 << 20 }})
 	for name, want := range map[string]string{
 		"one large allocation": "more than 512 MiB",
@@ -216,8 +216,8 @@ func TestAFileIsNotBlamedForAShortageOfTheMachine(t *testing.T) {
 	}
 }
 
-//test:long
 func TestAFileIsBlamedForAStackOverflowOnABusyNodeToo(t *testing.T) {
+	testenv.Long(t)
 	pool := testPool(t, Options{Memory: func() int64 { return 512 << 20 }, AmpleMemory: MaxMemory})
 	_, err := runJob(t, pool, "", "recursion")
 	if input, ok := errors.AsType[*InputError](err); !ok || !input.Limit {

@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/internal/budget"
 	"github.com/snipdb/snipdb/httpapi/internal/jsonbody"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func liveHeap() int64 {
@@ -21,9 +22,8 @@ func liveHeap() int64 {
 }
 
 // A charge that is too low lets a filter take the node down, and one that is too high refuses what would fit.
-//
-//test:long
 func TestFiltersAreChargedWhatTheyKeep(t *testing.T) {
+	testenv.Long(t)
 	const n = 12_000
 	should := func(condition string) string { return `{"should":[` + repeat(condition, n) + `]}` }
 	deep := "k$i" + strings.Repeat(".a", maxSteps-1)

@@ -12,6 +12,7 @@ import (
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/internal/reclaim"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // rocksOption returns the value that RocksDB has now for an option of a column family, from its newest OPTIONS file.
@@ -39,8 +40,8 @@ func jammable() storage.Options {
 	return o
 }
 
-//test:long
 func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel() // it mostly waits for the watcher
 	dir := t.TempDir()
 	shared := newShared(t, jammable())
@@ -77,9 +78,8 @@ func TestAJamHoldsUpNeitherSnapshotsNorWritesNorAStart(t *testing.T) {
 }
 
 // A flush that began before the stalls were lifted restores them when it ends. The test does that in its place.
-//
-//test:long
 func TestStallsThatComeBackInAJamAreLiftedAgain(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel() // it mostly waits for the watcher
 	db := openDB(t, t.TempDir(), jammable())
 	db.shared.SetRoom(0)
@@ -96,8 +96,8 @@ func TestStallsThatComeBackInAJamAreLiftedAgain(t *testing.T) {
 	putSystem(t, db, "k", "after the second lifting")
 }
 
-//test:long
 func TestOnlyAJamThatStopsAllWritesGoesBelowTheThreshold(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel() // it mostly waits for the watcher
 	db := openDB(t, t.TempDir(), small())
 	// The free space must be exactly the threshold, so it is measured on an idle disk. On the real one, RocksDB's
@@ -127,9 +127,8 @@ func TestOnlyAJamThatStopsAllWritesGoesBelowTheThreshold(t *testing.T) {
 }
 
 // Compactions that follow each other must not all count on the space of inputs that a snapshot keeps.
-//
-//test:long
 func TestAFileThatASnapshotKeepsGivesCompactionsNoRoom(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel() // RocksDB waits for a second after each refusal
 	for _, linked := range []bool{false, true} {
 		w := newWasteful(t, t.TempDir())

@@ -5,10 +5,11 @@ import (
 
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/internal/reclaim"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
-//test:long
 func TestLargeCommitsYieldToCompactionsAndDeletionsDoNot(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	w := newWasteful(t, smallDisk(t, 512*mib))
 	w.add("note", 60_000, 2)

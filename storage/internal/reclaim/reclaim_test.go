@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/storage/diskspace"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // filled is a store whose files have 400 documents with vectors, 6 MiB in all.
@@ -147,9 +148,8 @@ func TestNewRowsHideNoWaste(t *testing.T) {
 
 // The files of a deleted collection are removed without a compaction, but only once no view sees the collection. The
 // files of other collections stay.
-//
-//test:long
 func TestTheFilesOfADeletedCollectionNeedNoRoomToGo(t *testing.T) {
+	testenv.Long(t)
 	o := small()
 	// RocksDB may rewrite files, which must not change their size.
 	o.Overrides = map[string]string{"compression": "none", "bottommost_compression": "none"}

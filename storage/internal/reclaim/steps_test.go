@@ -16,6 +16,7 @@ import (
 	"github.com/snipdb/snipdb/storage/internal/reclaim"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // wasteful is a store whose last level has 16 MiB of documents, in files of 256 KiB.
@@ -111,8 +112,8 @@ func (w *wasteful) checkUsualCompactions() {
 	}
 }
 
-//test:long
 func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	full := w.db.rocks.FileBytes(rocks.Docs)
@@ -139,9 +140,8 @@ func TestRoundsFreeMoreThanTheirRoom(t *testing.T) {
 }
 
 // RocksDB's own compactions cut the files of tombstones for steps of the usual size, which a round can't divide.
-//
-//test:long
 func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	full := w.db.rocks.FileBytes(rocks.Docs)
@@ -171,8 +171,8 @@ func TestStepsThatRocksDBHasCutNeedOnlyTheSpaceThatIsAskedFor(t *testing.T) {
 	}
 }
 
-//test:long
 func TestARoundWithoutRoomSaysWhatIsMissing(t *testing.T) {
+	testenv.Long(t)
 	w := newWasteful(t, smallDisk(t, 128*mib))
 	w.makeLow(-mib)
 	w.deleteIf(func(i int) bool { return i%2 == 0 })
@@ -252,8 +252,8 @@ func TestWasteIsSampledThroughoutAFile(t *testing.T) {
 	}
 }
 
-//test:long
 func TestASampleHitsALargeRowAmongSmallOnes(t *testing.T) {
+	testenv.Long(t)
 	w := newWasteful(t, smallDisk(t, 256*mib))
 	must(t, w.db.rocks.SetOption(rocks.Docs, "target_file_size_base", "67108864"))
 	must(t, w.db.rocks.SetOption(rocks.Docs, "max_compaction_bytes", "1073741824"))
@@ -290,9 +290,8 @@ func TestAPurgeWithoutRoomGetsAnOrdinaryCompaction(t *testing.T) {
 }
 
 // RocksDB leaves the output of a cancelled step on the disk, where it would take the room of all later families.
-//
-//test:long
 func TestACancelledCompactionGivesItsRoomBack(t *testing.T) {
+	testenv.Long(t)
 	w := newWasteful(t, smallDisk(t, 256*mib))
 	must(t, w.db.rocks.SetOption(rocks.Docs, "max_compaction_bytes", "1073741824"))
 	w.add("e", 3072, 16*kib) // so that the only step lasts long enough to be cancelled

@@ -9,6 +9,7 @@ import (
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // tombstonesIn returns how many tombstones a scan of a whole column family skips, without reporting them.
@@ -83,8 +84,8 @@ func TestAnIdleDatabaseCompactsTheTombstonesOfAllFamilies(t *testing.T) {
 	}
 }
 
-//test:long
 func TestWhichTombstonesAreCompacted(t *testing.T) {
+	testenv.Long(t)
 	const rows = 40_000
 	for _, test := range []struct {
 		name      string

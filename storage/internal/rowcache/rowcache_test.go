@@ -22,9 +22,7 @@ func newCache(t *testing.T, limitBytes int64) *Cache {
 
 // Readers with old and new views share the cache while a writer commits. It has so few buckets that keys collide.
 // Commit i changes key i%keys, whose value is the index of the commit that wrote it.
-//
-//test:race
-func TestConcurrentViewsGetTheirOwnVersions(t *testing.T) {
+func TestConcurrentViewsGetTheirOwnVersions_Race(t *testing.T) {
 	const keys, commits = 100, 20_000
 	c := newCache(t, 16*bytesPerBucket)
 	var committed, hits atomic.Uint64

@@ -132,9 +132,7 @@ func TestMemoryIsCounted(t *testing.T) {
 }
 
 // Queries read snapshots while commits change the index. Each commit leaves ten documents with the current value.
-//
-//test:race
-func TestConcurrentCommitsAndQueries(t *testing.T) {
+func TestConcurrentCommitsAndQueries_Race(t *testing.T) {
 	db := newDatabase(t, math.MaxInt64)
 	fill(db, 1, 500)
 	db.loaded(1)

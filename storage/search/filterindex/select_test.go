@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // generator makes random metadata and filters from few names and values, so that they meet.
@@ -145,9 +146,8 @@ func (g generator) change(t *testing.T, db *database) {
 
 // A snapshot finds, lists and counts the same documents as a full scan of the state at which it was taken, even after
 // later commits and reloads of the index.
-//
-//test:long
 func TestSnapshotsEqualAScan(t *testing.T) {
+	testenv.Long(t)
 	for seed := range uint64(4) {
 		g, db := generator{rand.New(rand.NewPCG(seed, 1))}, newDatabase(t, math.MaxInt64)
 		db.gap = seed % 2 * 100 // makes sparse selections

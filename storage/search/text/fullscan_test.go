@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/search/internal/bitset"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // fullScan is the reference for the ranking: it scores every text.
@@ -160,9 +161,8 @@ func (p *fullScan) search(q *Query) (hits []Hit) {
 }
 
 // Pruning must not change the result: hits and scores equal those of a full scan, bit for bit.
-//
-//test:long
 func TestTopHitsEqualAFullScan(t *testing.T) {
+	testenv.Long(t)
 	a, err := New(Standard)
 	if err != nil {
 		t.Fatal(err)

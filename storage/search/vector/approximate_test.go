@@ -17,6 +17,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/internal/bitset"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // corpus is a set with its stored vectors, its index and some queries.
@@ -171,8 +172,6 @@ func (c *corpus) searches(tb testing.TB, share, adverse float64) (searches []*Se
 }
 
 // Approximate searches find 99 % of the ten nearest vectors, whatever the data and the filter are.
-//
-//test:long
 func TestRecall(t *testing.T) {
 	for i, data := range []struct {
 		name   string
@@ -294,9 +293,8 @@ func searchScatteredNumbers(t *testing.T, kind IndexKind) {
 }
 
 // All instruction sets build the same index and find the same matches, also in a spill file and with a sparse filter.
-//
-//test:long
 func TestApproximateKernelsAgree(t *testing.T) {
+	testenv.Long(t)
 	for _, dim := range []int{64, 200, 4160 + 64} {
 		c := newCorpus(synthetic(dim, 50, 0.8, nil), min(12_000, 1_000_000/dim+200), 5)
 		var portable *Index
@@ -378,9 +376,8 @@ func TestFlatScansAgree(t *testing.T) {
 
 // New vectors are found both before and after they are indexed. Deleted vectors are never found, and don't crowd live
 // vectors out of the result.
-//
-//test:long
 func TestTheIndexFollowsItsSet(t *testing.T) {
+	testenv.Long(t)
 	const n = 20_000
 	c := newCorpus(synthetic(128, 200, 0.6, nil), n, 20).build(t)
 	check := func(when string, logIndex uint64) {
@@ -532,9 +529,8 @@ func TestAnIndexIsBuiltAfterEarlyVectorsWereDeleted(t *testing.T) {
 }
 
 // With the metric dot, the vectors and the queries may have any lengths.
-//
-//test:long
 func TestRecallOfDotProducts(t *testing.T) {
+	testenv.Long(t)
 	unit := synthetic(128, 200, 0.8, func(i int, x float32) float32 { return x + float32(i%3) })
 	scaled := func(v snippet.Vector, length float64) snippet.Vector {
 		values := make([]float32, v.Dimension())

@@ -17,6 +17,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/internal/bitset"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 var metrics = []snippet.Metric{snippet.Cosine, snippet.Dot, snippet.Euclidean}
@@ -204,9 +205,8 @@ func TestAnExactSearchReadsFewVectors(t *testing.T) {
 
 // A search finds exactly the rows that its view sees and its filter keeps: for each form and size of filter, in all
 // rows and in some spans, and while the rows are resident or spilled.
-//
-//test:long
 func TestSearchesEqualABruteForceScan(t *testing.T) {
+	testenv.Long(t)
 	const loaded, dim, commits, depth = ParallelRows + 2000, 16, 30, 40
 	r := rand.New(rand.NewPCG(1, 1))
 	pool := clustered(r, loaded+3000, dim, 10, snippet.Cosine)

@@ -114,9 +114,7 @@ func TestManyOwnersNeedMemory(t *testing.T) {
 
 // Snapshots show exactly the vectors of their views while commits add, replace and delete vectors, and while sets are
 // evicted and loaded again: the set of the whole collection, and those of single owners.
-//
-//test:race
-func TestSnapshotsDuringCommits(t *testing.T) {
+func TestSnapshotsDuringCommits_Race(t *testing.T) {
 	const owners, numbers, dim = 6, 900, 32
 	for _, limit := range []int64{1 << 30, 40_000} {
 		db := newDB(t)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // settledIndex waits for the background work on a collection, and returns its index and how many rows that lacks.
@@ -141,9 +142,8 @@ func TestTheIndexStaysWithinTheLimit(t *testing.T) {
 
 // Operators raise the memory limit by the amount that NotResident reports. If the amount left out the index, they would
 // have to raise the limit a second time.
-//
-//test:long
 func TestWhatIsNotResidentIncludesTheIndex(t *testing.T) {
+	testenv.Long(t)
 	const n, dim = 6000, 256
 	for _, tc := range []struct {
 		bytesPerVector int64

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	"github.com/cespare/xxhash/v2"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
-//test:long
 func TestTheIndexFile(t *testing.T) {
+	testenv.Long(t)
 	const n, dim = 3000, 64
 	db := newDB(t)
 	c := db.embed("c", n, 3, dim)

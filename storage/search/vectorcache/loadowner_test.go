@@ -197,8 +197,7 @@ func TestInterleavedOwnersShareTheFileInAQuarterOfTheirMemory(t *testing.T) {
 	}
 }
 
-//test:race
-func TestTheCollectionsSetEndsTheLoadsOfItsOwners(t *testing.T) {
+func TestTheCollectionsSetEndsTheLoadsOfItsOwners_Race(t *testing.T) {
 	db, c := withLargeOwner(t)
 	all := setKey{coll: c.ID, all: true}
 	whole := db.heldLoad(c.ID, loading, false)

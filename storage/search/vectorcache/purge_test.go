@@ -31,8 +31,7 @@ func TestAPurgeKeepsDeletedVectorsOutOfTheFiles(t *testing.T) {
 	db.check(c)
 }
 
-//test:race
-func TestALoadFromBeforeAPurgeWritesNoFile(t *testing.T) {
+func TestALoadFromBeforeAPurgeWritesNoFile_Race(t *testing.T) {
 	db := newDB(t)
 	c := db.embed("c", 4*minWriteRows, 3, 64)
 	load := db.heldLoad(c.ID, loading, true)

@@ -10,6 +10,7 @@ import (
 	"github.com/snipdb/snipdb/storage/search/internal/bitset"
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // newScatteredWithLists returns a spilled and scattered collection that has room for one index with lists, but not for
@@ -48,8 +49,8 @@ func checkApproximate(t *testing.T, s *Snapshot, view *memoryView, c *snippet.Co
 	}
 }
 
-//test:long
 func TestListsOutliveRewritesUnderWrites(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScatteredWithLists(t)
 	db.training <- struct{}{} // no index can be built from now on
 	for range 3 {
@@ -83,8 +84,8 @@ func TestListsOutliveRewritesUnderWrites(t *testing.T) {
 	checkApproximate(t, s, view, c)
 }
 
-//test:long
 func TestListsAreEncodedAgainAfterAPurgeOrManyDeletions(t *testing.T) {
+	testenv.Long(t)
 	for deleted, purge := range map[int]bool{1: true, scatteredRows * 2 / 5: false} {
 		db, c := newScatteredWithLists(t)
 		changes := make([]Change, deleted)
@@ -103,8 +104,8 @@ func TestListsAreEncodedAgainAfterAPurgeOrManyDeletions(t *testing.T) {
 	}
 }
 
-//test:long
 func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
+	testenv.Long(t)
 	for bytesPerVector, keepsIndex := range map[int64]bool{80: false, 300: true} {
 		db, c := newScatteredWithLists(t)
 		key := setKey{coll: c.ID, all: true}
@@ -126,8 +127,8 @@ func TestAMovedIndexGivesWayToItsSetButNotToResidentRows(t *testing.T) {
 	}
 }
 
-//test:long
 func TestOnlyOneSetAppendsToMovedLists(t *testing.T) {
+	testenv.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		db, c := newScatteredWithLists(t)
 		old := db.awaitLoads(c)
@@ -157,8 +158,8 @@ func TestOnlyOneSetAppendsToMovedLists(t *testing.T) {
 	})
 }
 
-//test:long
 func TestAMovingIndexStaysAccountedForWhenMemoryGetsShort(t *testing.T) {
+	testenv.Long(t)
 	for name, free := range map[string]func(db *memoryDB){
 		"a lower limit": func(db *memoryDB) {
 			db.opts.LimitBytes = db.used - 1
@@ -188,8 +189,8 @@ func TestAMovingIndexStaysAccountedForWhenMemoryGetsShort(t *testing.T) {
 	}
 }
 
-//test:long
 func TestAnIndexIsNotBuiltAgainDuringARewrite(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 384, 107)
 	db.opts.ApproximateFrom = 1000
 	c.Approximate = true

@@ -16,6 +16,7 @@ import (
 
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // The rows fill whole chunks, so all of them can be spilled.
@@ -209,8 +210,7 @@ func TestARewriteLeavesTheDiskToTheDatabase(t *testing.T) {
 	}
 }
 
-//test:race
-func TestASpilledSetServesWhileAPurgeRewritesItsFile(t *testing.T) {
+func TestASpilledSetServesWhileAPurgeRewritesItsFile_Race(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	db.commit(c, []Change{{Key: Key{owner(0), 0}}})
 	held, resume := db.holdFileWrites()
@@ -348,9 +348,7 @@ func (db *memoryDB) rewriteAndCatchUp(c *snippet.Collection, spare int64) *cache
 }
 
 // Searches may have to wait from the switch of the files until the new set has caught up.
-//
-//test:race
-func TestWritesDuringTheCopyAreSortedIntoTheFileBeforeTheSwitch(t *testing.T) {
+func TestWritesDuringTheCopyAreSortedIntoTheFileBeforeTheSwitch_Race(t *testing.T) {
 	db, c := newScattered(t, 256, 150)
 	missed := -1
 	db.afterSwitch(func() {
@@ -372,8 +370,8 @@ func TestWritesDuringTheCopyAreSortedIntoTheFileBeforeTheSwitch(t *testing.T) {
 	}
 }
 
-//test:long
 func TestARewriteCatchesUpWhileTheOldFileStillTakesSpace(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 256, 150)
 	old := db.awaitLoads(c)
 	spare := diskShare*(db.fileBytes()+writeBytes) - db.fileBytes()/4 // a little too little for an append
@@ -382,8 +380,8 @@ func TestARewriteCatchesUpWhileTheOldFileStillTakesSpace(t *testing.T) {
 	}
 }
 
-//test:long
 func TestARewriteThatCannotCatchUpIsNotRepeated(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 256, 150)
 	db.rewriteAndCatchUp(c, 3*db.fileBytes()+writeBytes)
 	sorted, err := os.ReadFile(db.spillPath(c.ID))
@@ -418,8 +416,8 @@ func TestAPurgeDuringAReloadReplacesTheSetWithoutASearch(t *testing.T) {
 	}
 }
 
-//test:long
 func TestARewriteDoesNotCancelTheBuildOfAnIndex(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 384, 107)
 	db.opts.ApproximateFrom = 1000
 	c.Approximate = true
@@ -437,8 +435,8 @@ func TestARewriteDoesNotCancelTheBuildOfAnIndex(t *testing.T) {
 	}
 }
 
-//test:long
 func TestVectorsWrittenDuringARewriteGetOneFlatCode(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 384, 150)
 	db.opts.ApproximateFrom = 1000
 	c.Approximate = true
@@ -504,8 +502,8 @@ func TestNoOwnerWaitsForALoadOfAllStoredVectors(t *testing.T) {
 	}
 }
 
-//test:long
 func TestACopyEndsEvenIfItsRoundsDoNotGetShorter(t *testing.T) {
+	testenv.Long(t)
 	db, c := newScattered(t, 8, 1000)
 	db.SetLimit(1<<30, 0)
 	old := db.awaitLoads(c)

@@ -49,8 +49,7 @@ func (db slowDB) View() (View, error) {
 	return db.memoryDB.View()
 }
 
-//test:race
-func TestAThrottledSearchWaitsForAPermitItsDeadlineOrTheEndOfTheLoad(t *testing.T) {
+func TestAThrottledSearchWaitsForAPermitItsDeadlineOrTheEndOfTheLoad_Race(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := newDB(t)
 		c := db.embed("c", 10, 1, 8)

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // checkedCluster is a server that plays two nodes with these verdicts. A scan is running the
@@ -47,9 +48,7 @@ func checkedCluster(t *testing.T, verdicts [2]string, scan wire.Verification) (s
 
 func TestCheckConsistency(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	ok := wire.Verification{Node: "n1", Status: wire.VerifyOK, Rows: 77}
 	for _, c := range []struct {
 		what     string

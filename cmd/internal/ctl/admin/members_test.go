@@ -9,6 +9,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestMembersRemoveForce(t *testing.T) {
@@ -31,9 +32,7 @@ func TestMembersRemoveForce(t *testing.T) {
 // A node that accepts connections but never answers doesn't delay the list.
 func TestMembersListWithAHangingNode(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	quit := make(chan struct{})
 	hanging := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-quit }))
 	t.Cleanup(hanging.Close)

@@ -11,6 +11,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/survey"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // shardedStatus is what n1, of the default shard, says about a cluster of two.
@@ -37,8 +38,8 @@ func shardedStatus() *wire.Status {
 	return s
 }
 
-//test:timed
-func TestShards(t *testing.T) {
+func TestShards_Timed(t *testing.T) {
+	testenv.Timed(t)
 	status := shardedStatus()
 	url := ctltest.FakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {
 		switch r.URL.Path {
@@ -103,9 +104,8 @@ func TestAMemberOfAnotherShardIsRemovedThere(t *testing.T) {
 }
 
 // A node that can't reach the default shard still has a leader and is ready, but accepts revoked tokens.
-//
-//test:timed
-func TestAStaleCatalogIsReported(t *testing.T) {
+func TestAStaleCatalogIsReported_Timed(t *testing.T) {
+	testenv.Timed(t)
 	status := shardedStatus()
 	status.Shards[1].Nodes[0].StaleCatalog = true
 	url := ctltest.FakeNode(t, "n1", func(_ http.ResponseWriter, r *http.Request) any {

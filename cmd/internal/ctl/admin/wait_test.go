@@ -8,16 +8,13 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/ctl/cli"
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // A node with a new disk is ready before it has its vote. If the next node were stopped then, there would be no
 // majority.
-//
-//test:timed
-func TestWaitForVotes(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+func TestWaitForVotes_Timed(t *testing.T) {
+	testenv.Timed(t)
 	status := ctltest.SampleStatus()
 	status.Nodes[1].Voter, status.Nodes[1].AwaitsVote = false, true
 	asked := 0

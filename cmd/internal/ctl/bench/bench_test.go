@@ -11,6 +11,7 @@ import (
 
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func workflows() Workflows {
@@ -144,11 +145,8 @@ func TestKV(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestOverload(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+func TestOverload_Timed(t *testing.T) {
+	testenv.Timed(t)
 	n := newNode(t)
 	n.refuse = func(_ string, write int) int {
 		if write%10 == 9 {
@@ -201,11 +199,8 @@ func TestCollectionOfOthersIsNotChanged(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestOverloadSaysWhyNothingWasAccepted(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+func TestOverloadSaysWhyNothingWasAccepted_Timed(t *testing.T) {
+	testenv.Timed(t)
 	n := newNode(t)
 	n.refuse = func(_ string, write int) int {
 		if write > 10 { // the documents that are read

@@ -1,11 +1,13 @@
 package bench
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/snipdb/snipdb/storage/testenv"
+)
 
 func TestGrowth(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits for seconds")
-	}
+	testenv.Long(t)
 	n := newNode(t)
 	g := Growth{Search: searchVectors().Search, Sizes: []int{100, 200}, Dimension: 16, Restart: "true"}
 	result, err := g.Run(t.Context(), n.env(t))

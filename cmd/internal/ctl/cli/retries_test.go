@@ -12,10 +12,11 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/ctl/display"
 	"github.com/snipdb/snipdb/httpapi/client"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
-//test:timed
-func TestACommandGivesUpIfNoNodeResponds(t *testing.T) {
+func TestACommandGivesUpIfNoNodeResponds_Timed(t *testing.T) {
+	testenv.Timed(t)
 	node := httptest.NewServer(nil)
 	node.Close()
 	url := node.URL

@@ -15,6 +15,7 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/ctltest"
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // importServer is a node that takes imports. status returns what becomes of a document.
@@ -184,8 +185,8 @@ func TestImportOfAFolder(t *testing.T) {
 	}
 }
 
-//test:timed
-func TestImportThatBreaksOffSaysWhereToContinue(t *testing.T) {
+func TestImportThatBreaksOffSaysWhereToContinue_Timed(t *testing.T) {
+	testenv.Timed(t)
 	url, _ := importServer(t, func(id string) int {
 		if id == "b" {
 			return 503

@@ -21,6 +21,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -117,9 +118,7 @@ func importFolder(f *foldertest.Folder, flags ...string) foldertest.Result {
 
 // watch watches the folder until the test ends, and returns the messages.
 func watch(f *foldertest.Folder, flags ...string) *output {
-	if testing.Short() {
-		f.T.Skip("waits for seconds")
-	}
+	testenv.Long(f.T)
 	messages := new(output)
 	j, _ := newJob(f, messages, flags)
 	var watching sync.WaitGroup

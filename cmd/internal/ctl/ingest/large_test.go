@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // longText returns a text that --target 20 splits into the given number of snippets. The first 10,000 snippets begin
@@ -19,12 +20,9 @@ func longText(snippets int, version ...string) string {
 	return text.String()
 }
 
-//test:long
 func TestImportOfATextThatIsContinued(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("computes for seconds")
-	}
 	base := nodetest.Serve(t)
 	f := newFolder(t, base, "long", t.TempDir())
 	nodetest.Request(t, "PUT", f.URL(), `{"analyzer":"none"}`)

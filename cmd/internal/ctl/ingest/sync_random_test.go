@@ -207,7 +207,6 @@ func (r *randomFolder) sync() (complete bool) {
 	return complete
 }
 
-//test:long
 func TestSyncOfRandomChanges(t *testing.T) {
 	t.Parallel()
 	first, err := strconv.ParseUint(cmp.Or(os.Getenv("SYNC_SEED"), "0"), 10, 64)

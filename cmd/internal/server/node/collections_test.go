@@ -7,6 +7,7 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // rowsReadBy returns how many rows a node reads during a call. The periodic checks add rows, and on a busy machine they
@@ -39,8 +40,8 @@ func rowsReadBy(t *testing.T, base string, call func()) float64 {
 	return counts[len(counts)/3] - ofMetrics
 }
 
-//test:long
 func TestAPutAndASearchReadNoOtherCollections(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	base, _, _ := startWithTwoModels(t, "n1")
 	others := 0

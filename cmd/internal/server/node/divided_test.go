@@ -7,13 +7,13 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/nodetest"
 	"github.com/snipdb/snipdb/httpapi/wire"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // The leaders of two shards estimate real costs here, and the steps are transactions unless an owner's token limits
 // them to one shard.
-//
-//test:long
 func TestChangesOfMuchMetadataAreDividedInAllShards(t *testing.T) {
+	testenv.Long(t)
 	t.Parallel()
 	first, _ := startWith(t, modelConfig(t, "n1", t.TempDir(), ""))
 	second, _ := startWith(t, modelConfig(t, "n2", t.TempDir(), "",

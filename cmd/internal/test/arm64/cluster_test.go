@@ -17,7 +17,6 @@ import (
 	"github.com/snipdb/snipdb/httpapi/wire"
 )
 
-//test:arm64
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 const (
@@ -47,7 +46,7 @@ func server(t *testing.T) string {
 	t.Helper()
 	path := os.Getenv("SNIPDB_ARM64")
 	if path == "" {
-		t.Skip("needs the server for arm64: make test-arm64")
+		t.Skip("make test-arm64 runs it")
 	}
 	return path
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/snipdb/snipdb/httpapi/client"
 )
 
-// environment has the settings of a run; the Makefile explains them.
+// environment has the settings of a run; `make` lists them.
 var environment = struct{ seed, duration, faults, soak, shards, workflows string }{
 	seed:      os.Getenv("SNIPDB_CHAOS_SEED"),
 	duration:  os.Getenv("SNIPDB_CHAOS_DURATION"),
@@ -24,8 +24,7 @@ var environment = struct{ seed, duration, faults, soak, shards, workflows string
 	workflows: os.Getenv("SNIPDB_CHAOS_WORKFLOWS"),
 }
 
-//test:chaos
-func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(proctest.MainOfLongTests(m, 2)) }
 
 const shortRun, soakRun = 25 * time.Second, 30 * time.Minute
 
@@ -94,9 +93,6 @@ func TestRunsKeepTheirDataApart(t *testing.T) {
 }
 
 func TestChaos(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes, and takes a minute")
-	}
 	start := time.Now()
 	o := settings(t)
 	t.Logf("seed %d", o.Seed)
@@ -118,9 +114,6 @@ func TestChaos(t *testing.T) {
 }
 
 func TestChaosWithShards(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes, and takes a minute")
-	}
 	shards, err := strconv.Atoi(cmp.Or(environment.shards, "2"))
 	if err != nil || shards < 2 {
 		t.Fatalf("SNIPDB_CHAOS_SHARDS is %q; it must be a number above 1", environment.shards)
@@ -132,9 +125,6 @@ func TestChaosWithShards(t *testing.T) {
 }
 
 func TestOneIllNode(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes, and takes two minutes")
-	}
 	// An illness lasts longer than a call's default timeout. So a call fails if it just waits for the ill node to
 	// recover.
 	o := illOptions{Options: settings(t), memoryMiB: 512, hold: client.DefaultTimeout + 5*time.Second}

@@ -2,7 +2,7 @@
 // write and read (package workload), and checks that every promise was kept.
 // DESIGN.md describes the faults and the checkers.
 //
-//	make test-chaos                          short runs with a fixed seed, with and without shards
+//	go test ./cmd/internal/test/chaos        short runs with a fixed seed, with and without shards
 //	make chaos                               a short run with a random seed
 //	make chaos SEED=42 DURATION=30m          a long one
 //	make chaos FAULTS=disk_full_leader,ring  only these faults

@@ -28,8 +28,7 @@ import (
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
 
-//test:crash
-func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(proctest.MainOfLongTests(m, 2)) }
 
 // row is one line of the matrix.
 type row struct {
@@ -259,9 +258,6 @@ func TestEveryFailpointHasARow(t *testing.T) {
 
 // A row with a misspelt failpoint would test nothing.
 func TestUnknownFailpointIsAnError(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the server")
-	}
 	cmd := exec.Command(proctest.Binary(t, "snipdb", "failpoints"), "serve",
 		"--data-dir", t.TempDir(), "--http-addr", "127.0.0.1:0", "--raft-addr", "127.0.0.1:0")
 	cmd.Env = append(os.Environ(), "SNIPDB_FAILPOINTS=log.stoer.before=kill@1")
@@ -272,8 +268,5 @@ func TestUnknownFailpointIsAnError(t *testing.T) {
 }
 
 func TestCrashMatrix(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	matrixTable.runAll(t, run)
 }

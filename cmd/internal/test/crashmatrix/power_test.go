@@ -52,9 +52,6 @@ var removedShard = drive{name: "removed-shard", nodes: 1}
 var powerTable = table{"power-cut", "SNIPDB_POWER_CUT", powerCuts}
 
 func TestPowerCut(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	if err := proctest.DisksWork(); err != nil && os.Getenv(powerTable.all) != "1" {
 		t.Skip(err)
 	}

@@ -15,9 +15,6 @@ import (
 // `snipdb recover` is killed at each of its steps. The node must refuse to start until the command has been
 // run again. Then it has all its data.
 func TestInterruptedRecoverIsRepeated(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	c := proctest.Start(t, proctest.Options{Nodes: 1, Tags: []string{"failpoints"}})
 	n := c.Nodes[0]
 	const documents = 20

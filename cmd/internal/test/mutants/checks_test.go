@@ -76,7 +76,7 @@ func crashRow(name, test, all, row string, by []string) check {
 func comparison(by ...string) check {
 	return check{
 		name:      "comparison of two shards with one",
-		pkg:       "cmd/internal/test/e2e",
+		pkg:       "cmd/internal/test/e2e/shards",
 		run:       "^TestTwoShardsRespondLikeOne$",
 		processes: true,
 		failed:    failedInCrash, // which reports its violations in the same form

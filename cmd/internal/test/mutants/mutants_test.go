@@ -20,7 +20,6 @@ import (
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 )
 
-//test:mutants
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
 // mutant is one mistake and the checks that should find it.

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // root is the top of the repository.
@@ -82,9 +83,7 @@ func (m mutant) writeOverlay(dir string) (flag string, err error) {
 
 // Each mutant can be applied to the current sources, and the result compiles.
 func TestMutantsFitTheSources(t *testing.T) {
-	if testing.Short() {
-		t.Skip("asks the go command for compiled packages")
-	}
+	testenv.Long(t)
 	l := newLoader(t)
 	for _, m := range mutants {
 		files, err := m.overlay()

@@ -9,7 +9,6 @@ import (
 
 // A cached result would hide a change of the server, which the go command doesn't see as an input of the test.
 func TestResultsAreNeverCached(t *testing.T) {
-	SkipSecondBuild(t)
 	args := slices.Concat([]string{"test"}, BuildFlags(), []string{"-run", "^TestDataRacesFailTheTest$", "."})
 	for range 2 {
 		out, err := exec.Command("go", args...).CombinedOutput()

@@ -27,7 +27,7 @@ import (
 	"time"
 
 	"github.com/snipdb/snipdb/httpapi/wire"
-	"github.com/snipdb/snipdb/storage/teststep"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // The timers of the tests, instead of the defaults: a silent leader is replaced within a second, and one that waits
@@ -51,9 +51,6 @@ const Timeout = 90 * time.Second
 
 const pollInterval = 20 * time.Millisecond
 
-// commands are the programs that can be built, and the environment for that.
-var commands = map[string]string{"snipdb": "CGO_ENABLED=1", "snipctl": "CGO_ENABLED=0"}
-
 // built are the binaries of this test process.
 var built = struct {
 	mu    sync.Mutex // guards what follows, and is held while one is built
@@ -65,7 +62,7 @@ var built = struct {
 // Use it as `func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }`.
 func Main(m *testing.M) int {
 	code := m.Run()
-	teststep.PreventCaching()
+	testenv.PreventCaching()
 	if code == 0 {
 		code = leaked()
 	}
@@ -73,6 +70,18 @@ func Main(m *testing.M) int {
 		_ = os.RemoveAll(built.dir)
 	}
 	return code
+}
+
+// MainOfLongTests is Main for a package whose tests run clusters for minutes. It runs no test under -short. Otherwise
+// it waits for the package's turn; testenv.TakeTurn explains that, and the argument parallel.
+func MainOfLongTests(m *testing.M, parallel int) int {
+	flag.Parse()
+	if testing.Short() {
+		fmt.Println("skipped: too long for -short")
+		return 0
+	}
+	testenv.TakeTurn(parallel)
+	return Main(m)
 }
 
 // Variables that change what is tested.
@@ -97,10 +106,9 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	if path := os.Getenv(serverVariable); path != "" && name == "snipdb" {
 		return path
 	}
-	SkipSecondBuild(tb)
 	built.mu.Lock()
 	defer built.mu.Unlock()
-	race := WithRaceDetector() && commands[name] == "CGO_ENABLED=1" // it needs cgo
+	race := WithRaceDetector() && name == "snipdb"
 	key := strings.Join(append([]string{name}, tags...), "-")
 	if path := built.paths[key]; path != "" {
 		return path
@@ -109,7 +117,7 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	if race {
 		file += "-race"
 	}
-	path, err := build(file, name, tags, "", fmt.Sprintf("-race=%v", race))
+	path, err := build(file, name, "", append(BuildFlags(tags...), fmt.Sprintf("-race=%v", race))...)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -117,32 +125,29 @@ func Binary(tb testing.TB, name string, tags ...string) string {
 	return path
 }
 
-// BuildFlags returns the Makefile's flags for the go command, with additional build tags. A test that builds
-// something with other flags compiles all dependencies again, which takes minutes.
+// BuildFlags returns the flags for the go command with which this test was built, with additional build tags. A test
+// that builds something with other flags compiles all dependencies again, which takes minutes.
 //
 // The linker's -s leaves out what only debuggers read, which halves the time of a link. Stack traces still have their
 // names. Only the last -ldflags of a command counts, so a caller that adds its own repeats the -s.
 func BuildFlags(tags ...string) []string {
-	tags = append([]string{"netgo", "osusergo", "nomsgpack"}, tags...)
-	return []string{"-trimpath", "-buildvcs=false", "-tags=" + strings.Join(tags, ","), "-ldflags=-s"}
-}
-
-// SkipSecondBuild is for tests that compile programs with BuildFlags. It skips the test under a plain `go test`, which
-// has compiled all packages with different flags. Compiling them a second time could exceed the timeout of `go test`. A
-// test that -run selects is never skipped.
-func SkipSecondBuild(tb testing.TB) {
-	tb.Helper()
-	info, ok := debug.ReadBuildInfo()
-	sameFlags := ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-trimpath", Value: "true"})
-	if !sameFlags && flag.Lookup("test.run").Value.String() == "" {
-		tb.Skip("this would compile everything again, with the Makefile's flags: use make test, or select it with -run")
+	flags := []string{"-buildvcs=false", "-ldflags=-s"}
+	info, _ := debug.ReadBuildInfo() // every binary of a module has it
+	for _, setting := range info.Settings {
+		switch setting.Key {
+		case "-trimpath":
+			flags = append(flags, "-trimpath")
+		case "-tags":
+			tags = append([]string{setting.Value}, tags...)
+		}
 	}
+	return append(flags, "-tags="+strings.Join(tags, ","))
 }
 
 // build builds a command from the sources in a folder; "" means these sources. It runs `go build` even if the shared
 // folder has the binary already. The go command links it again only if a source has changed, so a shared binary is
 // never stale.
-func build(file, name string, tags []string, sources string, flags ...string) (string, error) {
+func build(file, name, sources string, flags ...string) (string, error) {
 	dir := os.Getenv(binVariable)
 	if dir == "" && built.dir == "" {
 		var err error
@@ -157,12 +162,11 @@ func build(file, name string, tags []string, sources string, flags ...string) (s
 		return "", fmt.Errorf("proctest: %w", err)
 	}
 	defer lock.Close()
-	cmd, err := GoCommand(sources, slices.Concat([]string{"build"}, BuildFlags(tags...), flags,
+	cmd, err := GoCommand(sources, slices.Concat([]string{"build"}, flags,
 		[]string{"-o", path, "github.com/snipdb/snipdb/cmd/" + name})...)
 	if err != nil {
 		return "", err
 	}
-	cmd.Env = append(cmd.Env, commands[name])
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("proctest: build %s: %w\n%s", name, err, out)
 	}

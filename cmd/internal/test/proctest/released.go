@@ -11,7 +11,7 @@ import (
 )
 
 // Released builds the server of the last release from the repository's history, and returns its path for Node.Binary.
-// The Makefile's LAST_RELEASE names that release. The test is skipped if the history lacks it, as in a shallow clone.
+// `make last-release` names that release. The test is skipped if the history lacks it, as in a shallow clone.
 func Released(tb testing.TB) string {
 	tb.Helper()
 	out, err := exec.Command("make", "-s", "--no-print-directory", "-C", repository(tb), "last-release").Output()
@@ -34,7 +34,9 @@ func ReleasedProgram(tb testing.TB, name, release string) string {
 	defer built.mu.Unlock()
 	key := name + "-" + strings.ReplaceAll(release, "/", "-")
 	if built.paths[key] == "" {
-		path, err := build(key, name, nil, Checkout(tb, release), "-ldflags=-s -X main.version="+release)
+		// Without -trimpath, Go would compile the release again in each temporary checkout.
+		flags := append(BuildFlags(), "-trimpath", "-ldflags=-s -X main.version="+release)
+		path, err := build(key, name, Checkout(tb, release), flags...)
 		if err != nil {
 			tb.Fatal(err)
 		}

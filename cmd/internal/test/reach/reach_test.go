@@ -13,8 +13,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-//test:clients
-func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(proctest.MainOfLongTests(m, 2)) }
 
 type frontEnd struct {
 	name   string
@@ -74,9 +73,6 @@ var inexpressible = outcome{Inexpressible: true}
 const fileName = "notes.ndjson"
 
 func TestCalls(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
 	cluster := proctest.Start(t, proctest.Options{Nodes: 1})
 	cluster.AddShard("b", 1)
 	node := cluster.Nodes[0]

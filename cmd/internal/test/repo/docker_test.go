@@ -63,7 +63,7 @@ func TestTheDockerBuildSeesTheSourcesAndNoData(t *testing.T) {
 	}
 	needed := []string{
 		"LICENSE", "Makefile", "go.mod", "go.sum", "deploy/setup.sh", "deploy/libraries.sh", "deploy/libraries.txt",
-		"deploy/toolchain.sh", "deploy/package/build.sh",
+		"deploy/toolchain.sh", "deploy/toolchain.mk", "deploy/package/build.sh", "deploy/package/package.mk",
 	}
 	for line := range strings.Lines(string(listed)) {
 		words := strings.Fields(line)

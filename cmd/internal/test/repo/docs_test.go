@@ -27,7 +27,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 			tests[m[1]] = true
 		}
 	}
-	for _, m := range makeTarget.FindAllStringSubmatch(read(t, "Makefile"), -1) {
+	for _, m := range makeTarget.FindAllStringSubmatch(makefiles(t), -1) {
 		for target := range strings.FieldsSeq(m[1]) {
 			targets[target] = true
 		}

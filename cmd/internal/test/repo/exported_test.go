@@ -80,7 +80,6 @@ func importablePackages(t *testing.T) []compiledPackage {
 // compiledImporter compiles packages and their dependencies, and returns an importer of the results.
 func compiledImporter(t *testing.T, positions *token.FileSet, packages ...string) types.Importer {
 	t.Helper()
-	proctest.SkipSecondBuild(t)
 	args := []string{"-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}"}
 	list := exec.Command("go", slices.Concat([]string{"list"}, proctest.BuildFlags(), args, packages)...)
 	list.Stderr = os.Stderr

@@ -23,7 +23,8 @@ func guides(t *testing.T) []string {
 // A test that runs a guide has the guide's path in a string literal. A mention in a comment doesn't count.
 func TestEveryGuideHasATest(t *testing.T) {
 	var sources strings.Builder
-	for _, file := range filesThat(t, func(name string) bool { return path.Dir(name) == "cmd/internal/test/e2e" }) {
+	isEndToEnd := func(name string) bool { return strings.HasPrefix(name, "cmd/internal/test/e2e/") }
+	for _, file := range filesThat(t, isEndToEnd) {
 		sources.WriteString(read(t, file))
 	}
 	for _, page := range guides(t) {

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // stringKeys are the released fields and functions that hold or take a document key as a string, where the compiler
@@ -30,9 +32,7 @@ var stringKeys = map[string]string{
 
 // The API handles document keys as snippet.Key, so that none reaches a client in the place of an id.
 func TestTheAPIReadsNoKeyAsAString(t *testing.T) {
-	if testing.Short() {
-		t.Skip("asks the go command for compiled packages")
-	}
+	testenv.Long(t)
 	fset := token.NewFileSet()
 	config := types.Config{Importer: compiledImporter(t, fset, "./httpapi")}
 	conversions := 0

@@ -75,7 +75,7 @@ func TestLinksResolve(t *testing.T) {
 
 // The pages that comments, messages, scripts and alert rules name exist, and are not forwarding pages.
 func TestNamedPagesExist(t *testing.T) {
-	sources := []string{".go", ".proto", ".md", ".py", ".js", ".sh", ".json", ".toml", ".yml", ".yaml", ".service"}
+	sources := []string{".go", ".proto", ".md", ".py", ".js", ".sh", ".json", ".toml", ".yml", ".yaml", ".service", ".mk"}
 	files := filesThat(t, func(name string) bool {
 		return slices.Contains(sources, path.Ext(name)) && path.Base(name) != "links_test.go" &&
 			!strings.Contains(name, "/node_modules/")

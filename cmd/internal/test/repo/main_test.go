@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/snipdb/snipdb/storage/teststep"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // TestMain runs the tests in the root of the repository, so that they name files as the documentation does.
@@ -14,5 +14,5 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	m.Run()
-	teststep.PreventCaching() // go, git and make read the repository for these tests
+	testenv.PreventCaching() // go, git and make read the repository for these tests
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 // makeRun runs deploy/run.sh with a snipdb that only notes how it was called, and a snipctl that never finds a node.
@@ -67,9 +69,8 @@ func TestMakeRunMeetsNoOtherNode(t *testing.T) {
 }
 
 // `make run` finds free ports by itself. The test has its own network namespace, because it uses fixed ports.
-//
-//test:long
 func TestMakeRunFindsFreePorts(t *testing.T) {
+	testenv.Long(t)
 	const inside = "SNIPDB_TEST_NETWORK"
 	if os.Getenv(inside) == "" {
 		cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
@@ -110,9 +111,8 @@ func TestMakeRunKeepsItsDataByDefault(t *testing.T) {
 }
 
 // A folder may have been used for something else, or still be in use.
-//
-//test:long
 func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
+	testenv.Long(t)
 	const env = "BASE_PORT=1010" // nothing listens down there
 	node := t.TempDir()
 	if err := os.WriteFile(filepath.Join(node, "LOCK"), nil, 0o600); err != nil {
@@ -147,9 +147,8 @@ func TestMakeRunTakesOnlyItsOwnData(t *testing.T) {
 }
 
 // The nodes use the models that are available, and start even if other models are missing.
-//
-//test:long
 func TestMakeRunGoesOnWithoutAModel(t *testing.T) {
+	testenv.Long(t)
 	const model, reranker = "sentence-transformers/all-MiniLM-L6-v2", "cross-encoder/ms-marco-MiniLM-L6-v2"
 	for _, test := range []struct{ env, flags, says string }{
 		{"UNAVAILABLE=", " --model " + model + " --reranker " + reranker, ""},

@@ -62,7 +62,7 @@ func copyIntoNewRepository(t *testing.T, names ...string) {
 // The workflow runs the gate on a tag's own commit, where an upgrade from the newest tag would test nothing.
 func TestTheLastReleaseOfATaggedCommitIsTheOneBefore(t *testing.T) {
 	copyIntoNewRepository(t, "Makefile", "go.mod", "deploy/setup.sh", "deploy/libraries.sh", "deploy/libraries.txt",
-		"deploy/toolchain.sh")
+		"deploy/toolchain.sh", "deploy/toolchain.mk", "deploy/package/package.mk")
 	want := func(when, release string) {
 		t.Helper()
 		cmd := exec.Command("make", "--silent", "last-release")

@@ -112,6 +112,21 @@ func TestMakeBuildsWithTheLibrariesThatTheSystemLacks(t *testing.T) {
 	}
 }
 
+func TestMakeSetupPrintsTheVariablesThatAPlainGoCommandNeeds(t *testing.T) {
+	for compiler, want := range map[string]string{
+		debian12: `^$`,
+		ubuntu:   `^export CGO_CPPFLAGS="-I/\S+/include"\nexport CGO_LDFLAGS="-O2 -g -L/\S+/lib"\n$`,
+	} {
+		dir := t.TempDir()
+		fake(t, dir, "go", `true`)
+		cmd := exec.Command("make", "-s", "setup", "CXX="+fake(t, dir, "c++", compiler))
+		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + dir, noApt}
+		if out, err := cmd.Output(); err != nil || !regexp.MustCompile(want).Match(out) {
+			t.Errorf("make setup prints %q, want %s: %v", out, want, err)
+		}
+	}
+}
+
 // Go compiles C++ with both variables, so either may name the headers of the user's own RocksDB.
 func TestTheUsersOwnRocksDBCounts(t *testing.T) {
 	compiler := fake(t, t.TempDir(), "c++", `case $* in *-I/own*) ;; *) exit 1 ;; esac`)

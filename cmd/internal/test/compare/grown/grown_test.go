@@ -17,22 +17,16 @@ import (
 	"github.com/snipdb/snipdb/httpapi/apitest"
 )
 
-func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
+func TestMain(m *testing.M) { os.Exit(proctest.MainOfLongTests(m, 2)) }
 
-//test:e2e
 func TestASmallNodeTakesMoreDataThanMemory(t *testing.T) { pytest(t, "test_small_node.py") }
 
-//test:clients
 func TestTheGrownBenchmarkNoticesFailures(t *testing.T) { pytest(t, "test_failures.py") }
 
-//test:clients
 func TestTheGrownBenchmarkCountsReads(t *testing.T) { pytest(t, "test_pagecache.py") }
 
 func pytest(t *testing.T, file string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts real nodes")
-	}
 	python := apitest.Python(t, "../../../../../httpapi/clients/python/requirements-dev.txt", "make bench-grown")
 	cmd := exec.CommandContext(t.Context(), python, "-B", "-m", "pytest", "-qs", "-p", "no:cacheprovider", file)
 	cmd.Env = append(os.Environ(),

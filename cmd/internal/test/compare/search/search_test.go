@@ -9,12 +9,13 @@ import (
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/storage/testenv"
 )
 
 func TestMain(m *testing.M) { os.Exit(proctest.Main(m)) }
 
-//test:clients
 func TestPythonBenchmarks(t *testing.T) {
+	testenv.Long(t)
 	python := apitest.Python(t, "../../../../../httpapi/clients/python/requirements-dev.txt", "the search benchmarks")
 	pytest := exec.CommandContext(t.Context(), python, "-B", "-m", "pytest", "-q", "-p", "no:cacheprovider")
 	pytest.Env = append(os.Environ(), "SNIPDB_PROGRAM="+proctest.Binary(t, "snipdb"))

@@ -1,3 +1,0 @@
-package reclaim
-
-import _ "github.com/snipdb/snipdb/storage/teststep" // go test without -run skips the tests of longer steps
