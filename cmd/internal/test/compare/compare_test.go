@@ -64,7 +64,6 @@ type database struct {
 // cost is what one run gave.
 type cost struct {
 	nodes  float64 // their CPU time for each write, in microseconds
-	most   float64 // the CPU time of the busiest node
 	client float64 // the same of this process, which is not in nodes
 	rate   float64 // writes per second
 	p50    float64 // milliseconds
@@ -211,17 +210,17 @@ func measureCalls(
 		before[i] = proctest.CPUTime(tb, pid)
 	}
 	s := run(d)
-	var nodes, most time.Duration
+	var nodes time.Duration
 	for i, pid := range pids {
 		used := proctest.CPUTime(tb, pid) - before[i]
-		nodes, most = nodes+used, max(most, used)
+		nodes += used
 	}
 	client = proctest.CPUTime(tb, os.Getpid()) - client
 	if err := failure.Load(); err != nil {
 		tb.Errorf("%s: %v", name, *err)
 	}
 	each := func(d time.Duration) float64 { return float64(d.Microseconds()) / float64(s.Count) }
-	return cost{nodes: each(nodes), most: each(most), client: each(client), rate: s.PerSecond, p50: s.P50, p99: s.P99}
+	return cost{nodes: each(nodes), client: each(client), rate: s.PerSecond, p50: s.P50, p99: s.P99}
 }
 
 func startSnipdb(tb testing.TB, name string) *database {
