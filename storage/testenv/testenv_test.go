@@ -12,8 +12,10 @@ import (
 const probe = `package probe
 
 import (
+	"context"
 	"flag"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
 
@@ -32,6 +34,15 @@ func TestAlone(t *testing.T) {
 	defer os.Remove("../running")
 	time.Sleep(time.Second) // an overlap needs time to show
 	t.Log("parallel is", flag.Lookup("test.parallel").Value)
+}
+
+// Fuzzing starts its workers like this.
+func TestAChildSharesTheTurn(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if out, err := exec.CommandContext(ctx, os.Args[0], "-test.run=^$").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
 }
 `
 

@@ -18,6 +18,9 @@ import (
 // coresPerTurn is the number of cores that the Raft clusters of one package need to keep their leaders.
 const coresPerTurn = 2
 
+// turnVariable tells a test binary's child processes the folder in which their parent has a turn.
+const turnVariable = "TESTENV_TURN"
+
 // TakeTurn is for the TestMain of a package whose tests start Raft clusters. `go test` runs one package for each core,
 // and so many clusters would starve each other until their election timers fire. So such packages take turns: TakeTurn
 // waits until fewer than one of them runs for every two cores. The turn ends with the process.
@@ -39,9 +42,13 @@ var awaitTurn = sync.OnceFunc(func() {
 	if !strings.HasPrefix(filepath.Base(folder), "go-build") {
 		return
 	}
+	if os.Getenv(turnVariable) == folder {
+		return // a child, such as a worker of `go test -fuzz`, would wait forever for its parent's turn to end
+	}
 	if _, err := lockOneOf(folder, max(1, runtime.GOMAXPROCS(0)/coresPerTurn)); err != nil {
 		log.Fatalf("testenv: wait for a turn: %v", err)
 	}
+	_ = os.Setenv(turnVariable, folder) // only an invalid name or a NUL byte makes it fail
 })
 
 // lockOneOf waits until it has locked one of n files in a folder, and returns the file's descriptor. Only the holder of
