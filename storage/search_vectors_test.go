@@ -217,14 +217,17 @@ func TestApproximateSearch(t *testing.T) {
 	}
 	filter, err := snippet.ParseFilter("filter", []byte(`{"n":{"$ne":1}}`))
 	must(t, err)
-	searches := []snippet.Search{{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.6)}}
+	searches := []snippet.Search{{}, {Filter: filter}, {Text: "word3"}, {MinSimilarity: new(0.58)}}
 	check := func(when string) {
 		t.Helper()
 		for _, q := range searches {
 			q.Vector = next(0)
 			awaitIndex(t, db, q)
+			// The sample is counted in hits and not in searches, because a search with MinSimilarity has few. Among
+			// fewer than a hundred hits, a single miss would be more than the 1 % that a search may lose.
+			const sampleHits = 1500
 			found, all := 0, 0
-			for range 30 {
+			for asked := 0; all < sampleHits && asked < sampleHits; asked++ {
 				q.Vector, q.Approximate = next(0), false
 				exact := idsOf(mustSearch(t, db, "c", q))
 				q.Approximate = true
@@ -235,7 +238,7 @@ func TestApproximateSearch(t *testing.T) {
 				}
 				all += len(exact)
 			}
-			if found*100 < all*99 || all == 0 {
+			if found*100 < all*99 || all < sampleHits {
 				t.Errorf("%s, %+v: %d of %d hits were found", when, q, found, all)
 			}
 			q.Limit = 1000
