@@ -29,10 +29,11 @@ bench-cozo: $(if $(WITH),setup,build) ## 16 workers store documents in CozoDB, P
 # DATA is a folder with public data sets. If a file is missing there, the programs say where it comes from.
 DATA_SETS = $(or $(DATA),$(error $@ needs DATA=folder. cmd/internal/test/compare/README.md says where to get the data sets))
 
-bench-search: $(if $(WITH),,build) ## compare searches of 100,000 texts with Chroma and three libraries; DATA=folder RUNS=1
+bench-search: $(if $(WITH),,build) ## compare searches with Chroma and three libraries; DATA=folder RUNS=1 SIZE=1000000
 	@python=$$(httpapi/clients/python/venv.sh $(SEARCH)/requirements.txt) && \
 		OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 RAYON_NUM_THREADS=1 QDRANT__TELEMETRY_DISABLED=1 \
-		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)' $(if $(RUNS),--runs '$(RUNS)')
+		TMPDIR="$${TMPDIR:-/var/tmp}" $$python $(SEARCH)/speed.py '$(MEASURED)' '$(DATA_SETS)' $(if $(RUNS),--runs '$(RUNS)') \
+		$(if $(SIZE),--size '$(SIZE)')
 
 # Weaviate runs only in a new network namespace. The benchmark refuses to start anywhere else.
 bench-weaviate: $(if $(WITH),,build) ## compare with a Weaviate server that you have; WEAVIATE=path DATA=folder PARTS=whole SCALE=0.1

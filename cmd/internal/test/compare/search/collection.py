@@ -11,11 +11,11 @@ class Collection:
 
     def __init__(self, node: Node, corpus: Corpus) -> None:
         self.node = node
-        self._corpus = corpus
+        self.corpus = corpus
 
     def fill(self) -> None:
-        corpus = self._corpus
-        documents = [
+        corpus = self.corpus
+        documents = (
             {
                 "id": str(number),
                 "owner": {"type": "agent", "id": corpus.owners[number]},
@@ -23,14 +23,14 @@ class Collection:
                 "snippets": [{"content": text, "vector_base64": encode(corpus.vectors[number])}],
             }
             for number, text in enumerate(corpus.texts)
-        ]
+        )
         self.node.store("all", documents)
         self.node.store("empty", [])
 
     def await_indexes(self) -> None:
         """Run searches that make the node build or load its indexes in the background, and wait until it is done."""
-        for tag in ("", *self._corpus.masks):
-            self.prepare(Query("tree", self._corpus.vectors[0], tag, approximate=True))()
+        for tag in ("", *self.corpus.masks):
+            self.prepare(Query("tree", self.corpus.vectors[0], tag, approximate=True))()
         wait_until("the node is idle", self.node.is_idle)
 
     def prepare(self, query: Query, collection: str = "all") -> Search:
@@ -50,6 +50,6 @@ class Collection:
 
         def search() -> list[int]:
             answer = self.node.search(collection, request)
-            return self._corpus.numbers(self.name, ((hit["id"], hit["content"]) for hit in answer["hits"]))
+            return self.corpus.numbers(self.name, ((hit["id"], hit["content"]) for hit in answer["hits"]))
 
         return search

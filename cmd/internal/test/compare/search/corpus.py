@@ -6,6 +6,7 @@ import json
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from itertools import batched
 
 import numpy as np
 from numpy.typing import NDArray
@@ -63,9 +64,17 @@ class Corpus:
 
     def nearest(self, query: Query) -> set[int]:
         """Return the exact nearest neighbours, by brute force, including all documents that tie for the last place."""
-        cosines = np.where(self._matches(query), self.vectors @ np.asarray(query.vector), -np.inf)
-        last = np.partition(cosines, -LIMIT)[-LIMIT]
-        return set(np.flatnonzero(cosines >= last - 1e-6).tolist())
+        return self.all_nearest([query])[0]
+
+    def all_nearest(self, queries: Sequence[Query]) -> list[set[int]]:
+        found = []
+        for batch in batched(queries, 64, strict=False):  # The vectors are read once for each batch.
+            products = np.array([query.vector for query in batch]) @ self.vectors.T
+            for query, row in zip(batch, products, strict=True):
+                cosines = np.where(self._matches(query), row, -np.inf)
+                last = np.partition(cosines, -LIMIT)[-LIMIT]
+                found.append(set(np.flatnonzero(cosines >= last - 1e-6).tolist()))
+        return found
 
     def check(self, system: str, query: Query, hits: Sequence[int]) -> None:
         """Exit unless the hits are distinct and match the filter.

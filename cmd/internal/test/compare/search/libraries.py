@@ -37,7 +37,8 @@ def build_qdrant(corpus: Corpus, folder: Path) -> None:
         max_search_threads=1,
     )
     shard = qdrant.EdgeShard.create(str(folder), config)
-    shard.update(qdrant.UpdateOperation.create_field_index("owner", qdrant.KeywordIndexParams(is_tenant=True)))
+    if len(set(corpus.owners)) > 1:
+        shard.update(qdrant.UpdateOperation.create_field_index("owner", qdrant.KeywordIndexParams(is_tenant=True)))
     for field in corpus.masks:
         shard.update(qdrant.UpdateOperation.create_field_index(field, qdrant.PayloadSchemaType.Keyword))
     bm25 = qdrant_bm25()

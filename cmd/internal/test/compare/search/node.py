@@ -8,8 +8,9 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
+from itertools import batched
 from pathlib import Path
 from typing import Any
 
@@ -32,17 +33,22 @@ class Node(Server):
         with closing(http.client.HTTPConnection(host, port, timeout=CALL_TIMEOUT)) as connection:
             yield Node(self._pid, connection)
 
-    def store(self, collection: str, documents: Sequence[JSON]) -> None:
+    def store(self, collection: str, documents: Iterable[JSON]) -> None:
         """Create a collection of the documents, and wait until the node's model, if any, has embedded them."""
         path = f"/v1/collections/{collection}"
         self.call("PUT", path, {})
-        for first in range(0, len(documents), IMPORT_BATCH):
-            batch = documents[first : first + IMPORT_BATCH]
-            lines = "".join(json.dumps(document) + "\n" for document in batch)
-            answer = self._send("POST", path + "/import?results=errors&timeout=60s", lines, "application/x-ndjson")
-            if json.loads(answer.splitlines()[-1]).get("applied") != len(batch):
-                sys.exit(f"import into {collection}: {answer[:500]}")
+        for batch in batched(documents, IMPORT_BATCH, strict=False):
+            self._import(path, batch)
         wait_until(f"{collection} is embedded", lambda: self._is_embedded(path))
+
+    def _import(self, path: str, documents: Sequence[JSON]) -> None:
+        lines = "".join(json.dumps(document) + "\n" for document in documents)
+        for _ in range(ATTEMPTS):  # A node that can't keep up refuses some of the documents.
+            answer = self._send("POST", path + "/import?results=errors&timeout=60s", lines, "application/x-ndjson")
+            if json.loads(answer.splitlines()[-1]).get("applied") == len(documents):
+                return
+            time.sleep(1)
+        sys.exit(f"import into {path}: {answer[:500]}")
 
     def _is_embedded(self, path: str) -> bool:
         collection = self.call("GET", path)

@@ -4,23 +4,23 @@ import argparse
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
+import million
 import tables
 import workload
 from chroma import serve_chroma
 from collection import Collection
 from corpus import Corpus
-from metrics import neighbour_recall
 from node import MINILM, serve
 from peers import Peers
 from report import progress
 from server import disk_mib, wait_until
 from tables import Figure
-from timing import Series, measure
+from timing import Series, measure, read_files
 from workload import EMPTY, EXACT, Rows
 
 REST_SECONDS = 150  # a node frees its Raft log after a minute without writes, and replaced files after another
@@ -32,15 +32,6 @@ class Run(NamedTuple):
     chroma_mib: float
 
 
-def read_files(folder: Path) -> None:
-    """Bring all files into the page cache. Some virtual machines empty it unasked, and a disk read costs CPU time."""
-    buffer = bytearray(2**18)
-    for path in filter(Path.is_file, folder.rglob("*")):
-        with suppress(FileNotFoundError), path.open("rb", buffering=0) as file:  # A server may have just deleted it.
-            while file.readinto(buffer):
-                pass
-
-
 class Benchmark:
     def __init__(self, program: str, folder: Path, corpus: Corpus, rows: Rows) -> None:
         self._program = program
@@ -48,7 +39,7 @@ class Benchmark:
         self._corpus = corpus
         self._rows = rows
         self.data_dir = folder / "snipdb"
-        self.nearest = {name: list(map(corpus.nearest, row)) for name, row in rows.items() if not row[0].text}
+        self.nearest = {name: corpus.all_nearest(row) for name, row in rows.items() if not row[0].text}
 
     @contextmanager
     def serve_snipdb(self) -> Iterator[Collection]:
@@ -70,32 +61,27 @@ class Benchmark:
             snipdb.await_indexes()
             series = [*self._snipdb_series(snipdb), *peers.chroma_series(default, tuned), *peers.library_series()]
             measure(series, before_round)
-            return Run(list(map(self._figure, series)), snipdb.node.memory_mib(), default.server.memory_mib())
+            figures = [one.figure(self._corpus, self._rows, self.nearest) for one in series]
+            return Run(figures, snipdb.node.memory_mib(), default.server.memory_mib())
 
     def _snipdb_series(self, snipdb: Collection) -> list[Series]:
         searches = {name: list(map(snipdb.prepare, row)) for name, row in self._rows.items()}
         searches[EMPTY] = [snipdb.prepare(query, "empty") for query in self._rows[EXACT]]
         return [Series(name, snipdb.name, row, snipdb.node.cpu_seconds) for name, row in searches.items()]
 
-    def _figure(self, series: Series) -> Figure:
-        """Check the hits, and return the series' result."""
-        if series.row != EMPTY:
-            for number, hits in series.hits.items():
-                self._corpus.check(series.system, self._rows[series.row][number], hits)
-        recall = None
-        if nearest := self.nearest.get(series.row):
-            recall = neighbour_recall(series.hits.values(), (nearest[number] for number in series.hits))
-        return Figure(series.row, series.system, series.microseconds(), recall)
-
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", help="path of snipdb")
-    parser.add_argument("data", type=Path, help="folder with WordNet and XQuAD")
+    parser.add_argument("data", type=Path, help="folder with the data sets")
+    parser.add_argument("--size", type=int, choices=(workload.SIZE, million.SIZE), help="how many texts are searched")
     parser.add_argument("--runs", type=int, default=3, help="how many runs the medians are taken of")
     args = parser.parse_args()
     if args.runs < 1:
         parser.error("--runs must be at least 1")
+    if args.size == million.SIZE:
+        million.main(args.program, args.data, args.runs)
+        return
     corpus, rows = workload.load(args.program, args.data)
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="snipdb-bench-")))

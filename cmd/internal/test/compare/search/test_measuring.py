@@ -11,6 +11,7 @@ import numpy as np
 import pytest
 
 import days
+import passages
 import quality
 import readers
 import tables
@@ -80,18 +81,28 @@ def test_queries_are_distinct_and_their_owners_have_the_named_size() -> None:
     assert [sizes[owner] for owner in small] == [100] * 3 * QUERIES
 
 
-@pytest.mark.parametrize("step", [1, 5])
-def test_a_series_times_each_of_its_searches_once(step: int) -> None:
+def test_passages_are_distinct_prose(tmp_path: Path) -> None:
+    prose = "The quick brown fox jumps over the lazy dog."
+    page = f"<p>{prose}</p><p>Over the lazy dog jumps the quick brown fox.</p><p>1 2 3 4 5 6 7 8 9</p>"
+    (tmp_path / "debian").mkdir()
+    (tmp_path / "debian/page.html").write_text(page + "<pre>this is code and therefore never counts as prose</pre>")
+    assert passages.read(tmp_path, 1) == [prose]
+    with pytest.raises(SystemExit, match="apt-get download"):
+        passages.read(tmp_path, 2)
+
+
+@pytest.mark.parametrize(("count", "step"), [(QUERIES, 1), (QUERIES, 5), (440, 1)])
+def test_a_series_times_each_of_its_searches_once(count: int, step: int) -> None:
     asked: list[int] = []
 
     def search(number: int) -> list[int]:
         asked.append(number)
         return [number]
 
-    searches: list[Search] = [partial(search, number) for number in range(QUERIES)]
+    searches: list[Search] = [partial(search, number) for number in range(count)]
     series = Series("row", "system", searches, lambda: len(asked) * 7e-6, step)
     measure([series], lambda: None)
-    assert asked == list(range(0, QUERIES, step))
+    assert asked == list(range(0, count, step))
     assert series.hits == {number: [number] for number in asked}
     assert series.microseconds() == pytest.approx(7)
 

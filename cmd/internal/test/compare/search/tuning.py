@@ -11,7 +11,7 @@ from corpus import Corpus, Query
 from libraries import Faiss, Qdrant, Setting
 from metrics import TARGET_RECALL, neighbour_recall
 
-EFFORTS = (8, 16, 24, 32, 48, 64, 80, 100, 128, 160, 200, 256, 320, 400, 512, 700, 1000, 1500)
+EFFORTS = (8, 16, 24, 32, 48, 64, 80, 100, 128, 160, 200, 256, 320, 400, 512, 600, 700, 850, 1000, 1200, 1500, 2000)
 
 
 def least_effort(recall: Callable[[int], float]) -> int | None:

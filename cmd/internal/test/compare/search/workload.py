@@ -38,17 +38,18 @@ EMPTY = "an empty collection"  # This row repeats the queries of EXACT.
 Rows = dict[str, list[Query]]
 
 
-def embed(program: str, texts: list[str]) -> Vectors:
-    """Embed the texts with the model of a snipdb node, and return the vectors scaled to unit length."""
+def embed(program: str, texts: list[str], model: str = MINILM, dimension: int | None = None) -> Vectors:
+    """Embed the texts with the model of a snipdb node, and return the vectors' first dimensions at unit length."""
 
     def make(folder: Path) -> None:
-        with serve(program, f"--model={MINILM}") as node, (folder / "float32").open("wb") as file:
+        with serve(program, f"--model={model}") as node, (folder / "float32").open("wb") as file:
             for first in range(0, len(texts), EMBED_BATCH):
-                request = {"model": MINILM, "input": texts[first : first + EMBED_BATCH], "encoding_format": "base64"}
+                request = {"model": model, "input": texts[first : first + EMBED_BATCH], "encoding_format": "base64"}
                 answer = node.call("POST", "/v1/embeddings", request)
                 file.writelines(base64.b64decode(item["embedding"]) for item in answer["data"])
 
-    vectors = np.fromfile(kept("vectors", [MINILM, texts], make) / "float32", np.float32).reshape(len(texts), -1)
+    vectors = np.fromfile(kept("vectors", [model, texts], make) / "float32", np.float32).reshape(len(texts), -1)
+    vectors = np.ascontiguousarray(vectors[:, :dimension])
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)
     return vectors
 
