@@ -97,7 +97,7 @@ func TestANodeDoesNotKnowThatItLostItsVote(t *testing.T) {
 	for i := range 60 { // the leader sends a few entries at first
 		c.write(fmt.Sprint("s", i), "x")
 	}
-	for i := range 8 {
+	for i := range 16 { // more than promoteGap, or a slow run would let the leader promote the node too early
 		c.write(fmt.Sprint("d", i), strings.Repeat("x", 400<<10))
 	}
 	leader := c.leader()
