@@ -288,8 +288,8 @@ export function documentPage(collection, id, params, tools) {
       return reply;
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
-      // If the cluster turns a repetition away, that says nothing about the first request.
-      const isVerdict = error.status >= 400 && error.status < 500 && error.status !== 429;
+      // If the cluster or a proxy turns a repetition away, that says nothing about the first request.
+      const isVerdict = error.status >= 400 && error.status < 500 && error.status !== 429 && error.code !== "unknown";
       if (error.maybe) mine.unconfirmed = write;
       else if (isVerdict) mine.unconfirmed = undefined;
       throw error;
@@ -361,6 +361,7 @@ export function documentPage(collection, id, params, tools) {
       if (mine.text === sent) return true;
       const seen = [...others, { index: place, content, embedded: false }];
       Object.assign(mine, { index: place, revision: revisionOf(reply), seen, sawAll });
+      if (failure) throw failure; // the rest of the edit must not be saved against the version from before the write
       return false;
     }
     const append = { path: pathOf("snippets"), options: { method: "POST", json: { content: [content] } } };

@@ -302,6 +302,7 @@ async function lostResponses({ page, go, button, prefix }) {
   const path = `/v1/collections/${prefix}-shared/docs/lost`;
   const lose = async (route) => (await route.fetch()) && route.abort();
   const loseInProxy = async (route) => (await route.fetch()) && route.fulfill({ status: 502, body: "Bad Gateway" });
+  const refuseInProxy = (route) => route.fulfill({ status: 404, body: "Not Found" });
   const drop = (route) => route.abort();
   const refuse = (route) =>
     route.fulfill({ status: 503, json: { code: "no_leader", detail: "no leader is known", outcome: "not_applied" } });
@@ -312,7 +313,7 @@ async function lostResponses({ page, go, button, prefix }) {
   await asRoot("PUT", path, { owner: ana, content: "One" });
   await go(`${prefix}-shared/lost`, "lost");
   for (const [start, failures, first, last, stored] of [
-    ["Add a snippet", [lose], "Tow", "Two", ["", "One", "Two"]],
+    ["Add a snippet", [lose, refuseInProxy], "Tow", "Two", ["", "One", "Two"]],
     ["Add a snippet", [loseInProxy, refuse], "Three", "Three", ["", "One", "Two", "Three"]],
     ["Add a snippet", [drop], "Fuor", "Four", ["", "One", "Two", "Three", "Four"]],
     ["Edit snippet 1", [lose], "Nil", "One", ["", "One", "Two", "Three", "Four"]],
