@@ -39,8 +39,7 @@ jobs:
           - test-clusters FOLDERS=./cmd/internal/test/e2e/upgrade
           - test-clusters FOLDERS=./cmd/internal/test/reach
           - test-clusters FOLDERS=./cmd/internal/test/compare/grown
-          - test-clusters FOLDERS=./cmd/internal/test/chaos
-          - test-clusters FOLDERS=./cmd/internal/test/crashmatrix
+          - test-faults
           - package
     # Debian 12 has RocksDB 7.8, and Ubuntu doesn't. The container is privileged because tests mount file systems and
     # create network namespaces. Its init process reaps the orphans of the processes that tests kill.

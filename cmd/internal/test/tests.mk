@@ -19,19 +19,20 @@ OTHER_INPUTS := $(filter-out 1,$(RAPID_SEED))$(filter-out RAPID_SEED,$(filter RA
 TEST_FLAGS   := -vet=off $(TEST_LINKER) -timeout 30m $(if $(CI)$(OTHER_INPUTS),-count 1)
 
 # Together, these steps are `go test ./...`. Those that compute can run at a low priority beside those that wait for
-# timers, as they do in .ci/run.
+# timers, as they do in .ci/run. test-faults needs the disk to itself, because it counts the calls of single seconds.
 COMPUTING_STEPS := test-unit test-mutants
 WAITING_STEPS   := test-timed test-clusters test-race
+STEPS           := $(COMPUTING_STEPS) $(WAITING_STEPS) test-faults
 
-test-full: test-computing test-waiting ## run all tests: also long ones, end to end, clients, chaos, crashes and races
+test-full: test-computing test-waiting test-faults ## run all tests: also long ones, end to end, clients, chaos, crashes and races
 test-computing: $(COMPUTING_STEPS)
 test-waiting: $(WAITING_STEPS)
-$(COMPUTING_STEPS) $(WAITING_STEPS): setup
+$(STEPS): setup
 .NOTPARALLEL:
 
 # With PROCTEST_BIN, all packages share one build of each variant of the server.
-$(COMPUTING_STEPS) $(WAITING_STEPS) upgrade race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
-$(COMPUTING_STEPS) $(WAITING_STEPS) test: export PROCTEST_BIN := $(CURDIR)/bin/test
+$(STEPS) upgrade race: export GOFLAGS := $(GOFLAGS) $(GOFLAGS_ALL)
+$(STEPS) test: export PROCTEST_BIN := $(CURDIR)/bin/test
 test-race race: export GORACE := suppressions=$(CURDIR)/cluster/testdata/races.txt
 
 # $(call step,NAME,ARGUMENTS) runs `go test`, ends with a list of the failed and the skipped tests, and keeps the output
@@ -44,7 +45,8 @@ FOLDERS :=
 
 # The tests in these folders start Raft clusters, and so take turns: see testenv.TakeTurn.
 E2E_FOLDERS := $(patsubst %/main_test.go,%,$(wildcard $(E2E)/*/main_test.go))
-CLUSTERS    := ./cluster ./cluster/shards $(E2E_FOLDERS) $(addprefix $(HARNESSES)/,reach compare/grown chaos crashmatrix)
+CLUSTERS    := ./cluster ./cluster/shards $(E2E_FOLDERS) $(addprefix $(HARNESSES)/,reach compare/grown)
+FAULT_TESTS := $(addprefix $(HARNESSES)/,chaos crashmatrix)
 
 # A test whose name ends in _Timed or _Race runs only in test-timed or test-race. folders_with finds such tests' folders.
 ORDINARY     := -skip '_(Timed|Race)$$'
@@ -53,7 +55,7 @@ folders_with  = $(addprefix ./,$(sort $(dir $(shell git grep -l --untracked '^fu
 # test-unit runs every package that no other step does. It runs more tests at once than Go would, because many wait for
 # a disk or a timer.
 PACKAGES     = $(shell GOTOOLCHAIN='$(GOTOOLCHAIN)' go list -find -f '.{{slice .ImportPath (len .Module.Path)}}' ./...)
-UNIT_FOLDERS = $(filter-out $(CLUSTERS) %/mutants,$(PACKAGES))
+UNIT_FOLDERS = $(filter-out $(CLUSTERS) $(FAULT_TESTS) %/mutants,$(PACKAGES))
 test-unit:
 	@$(call step,$@,-p $$(($$(nproc) + 1)) -parallel 4 $(ORDINARY) $(UNIT_FOLDERS))
 
@@ -65,6 +67,9 @@ test-timed:
 
 test-clusters: ## only the tests that start clusters; FOLDERS=./cmd/internal/test/e2e/backups
 	@$(call step,$@,$(ORDINARY) $(or $(FOLDERS),$(CLUSTERS)))
+
+test-faults:
+	@$(call step,$@,$(ORDINARY) $(FAULT_TESTS))
 
 # The race detector needs a separate build of every dependency, so only the longer `make race` builds the whole server
 # with it. The second command has the packages that are mostly about concurrency.
@@ -162,5 +167,5 @@ test-host: package ## run the packages under systemd, Docker and Kubernetes in a
 embed-workflows: setup ## embed from 1,000 clients, with a failing model and a killed leader
 	SNIPDB_EMBED_WORKFLOWS=1 go test $(GOFLAGS_ALL) -count 1 -v -timeout 20m -run '^TestEmbedWorkflows$$' $(E2E)/documents
 
-.PHONY: test-full test-computing test-waiting $(COMPUTING_STEPS) $(WAITING_STEPS) released-data race fuzz chaos soak
+.PHONY: test-full test-computing test-waiting $(STEPS) released-data race fuzz chaos soak
 .PHONY: illness disk crash-matrix power-cut mutants upgrade test-arm64 test-host embed-workflows

@@ -91,7 +91,7 @@ func packagesOf(t *testing.T, targets ...string) (names []string) {
 
 func TestTheStepsRunEveryPackageOnce(t *testing.T) {
 	runs := map[string]int{}
-	for _, name := range packagesOf(t, "test-unit", "test-mutants", "test-clusters") {
+	for _, name := range packagesOf(t, "test-unit", "test-mutants", "test-clusters", "test-faults") {
 		runs[name]++
 	}
 	for name := range ours(t) {
@@ -106,7 +106,7 @@ func TestTheWorkflowRunsEveryStep(t *testing.T) {
 	if len(steps) != 2 {
 		t.Fatalf("found these lists of steps: %q", steps)
 	}
-	want := strings.Fields("lint test " + steps[0][1] + " " + steps[1][1])
+	want := strings.Fields("lint test test-faults " + steps[0][1] + " " + steps[1][1])
 	for _, folder := range packagesOf(t, "test-clusters") {
 		want = append(want, "FOLDERS=./"+folder)
 	}
