@@ -73,13 +73,13 @@ var ordinaryWrites = []struct {
 		"Faro>Lyon Lyon Note>Faro"},
 	{"the trip becomes a move", []string{`PATCH /docs/rome {"expires_at":null}`, "DELETE /docs/rome"}, "Note"},
 	{"a text is put again", []string{`PUT /docs/lyon {"content":"Lyon"}`}, unchangedTrip},
-	{"a fact whose text was put again is erased", []string{
+	{"a fact that a program has put again stays", []string{
 		`PUT /docs/faro {"content":"Faro","metadata":{"source":"app"}}`, "DELETE /docs/rome", "DELETE /docs/lyon",
-	}, "Note"},
-	{"a current fact whose text was put again is erased", []string{
+	}, "Faro Note>Faro"},
+	{"so does a current one", []string{
 		`PUT /docs/rome {"content":"Rome"}`, `POST /remember {"id":"graz","text":"Graz","replaces":["rome"]}`,
 		"DELETE /docs/graz",
-	}, "Note"},
+	}, "Faro>Lyon Lyon>Rome Note>Faro Rome"},
 	{"a text is edited", []string{`PATCH /docs/faro/snippets/0 {"content":"Fargo"}`},
 		"Fargo Lyon>Rome Note>Fargo Rome"},
 	{"an edited fact is erased", []string{

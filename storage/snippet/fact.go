@@ -79,11 +79,6 @@ func HasFactHash(metadata []byte) bool {
 	return err == nil && len(hash) == sha256.Size
 }
 
-// FactPatch returns the merge patch that gives a document the hash in a fact's canonical metadata.
-func FactPatch(metadata []byte) []byte {
-	return []byte(`{"` + FactHashField + `":` + string(field(metadata, `"`+FactHashField+`"`)) + "}")
-}
-
 // MayBeSuccessor reports whether former versions may link to a document with this canonical metadata.
 func MayBeSuccessor(metadata []byte) bool {
 	return IsFact(metadata) || field(metadata, `"`+SuccessorField+`"`) != nil
