@@ -214,6 +214,12 @@ func (a *attempt) match(ctx context.Context) error {
 	}
 	m.collect()
 	a.isAnother = a.file.Handover.isRenamed || hasHeir || m.hasChangedPlaces()
+	if m.isEarlierTable() && !a.isAnother {
+		// A file that has been written since still has its texts, so an equal row here is a twin and hasn't moved.
+		m.lending = slices.DeleteFunc(m.lending, func(f *storedFile) bool {
+			return len(f.docs) > 0 && f.docs[0].earlier == nil && !isParked(f.docs[0].File)
+		})
+	}
 	m.matchEqual()
 	if err := m.matchAlike(ctx); err != nil {
 		return err
@@ -255,23 +261,36 @@ func (m *matcher) collect() {
 	}
 }
 
+// isEarlierTable reports whether the file's stored version is a table that an earlier release has written.
+func (m *matcher) isEarlierTable() bool {
+	return len(m.own) > 0 && m.own[0].earlier != nil && !files.IsOneDocument(m.file.Name)
+}
+
 // hasChangedPlaces reports whether most of the file's rows have come from other files, or gone to them. It is for the
 // tables of earlier releases, which record no hash of their bytes, so that Plan can't see a swap.
 func (m *matcher) hasChangedPlaces() bool {
-	if len(m.own) == 0 || m.own[0].earlier == nil || files.IsOneDocument(m.file.Name) {
+	if !m.isEarlierTable() {
 		return false
+	}
+	// A text comes from a document that the earlier release has stored, and goes to one that has been written since.
+	// Otherwise two tables with equal rows would look swapped whenever today's reader makes other texts of them.
+	isIn := func(files []*storedFile, t *traits, isEarlier bool) bool {
+		return slices.ContainsFunc(files, func(f *storedFile) bool {
+			found := m.find(f, sameText, t)
+			return found != nil && (found[0].earlier != nil) == isEarlier
+		})
 	}
 	var stayed, came, went int
 	others := m.files()[1:]
 	for _, r := range m.all {
 		if m.find(m.ownFile, sameText, r.traits) != nil {
 			stayed++
-		} else if m.isIn(others, sameText, r.traits) {
+		} else if isIn(others, r.traits, true) {
 			came++
 		}
 	}
 	for _, d := range m.own {
-		if m.isIn(m.lending, sameText, m.traitsOf(d)) {
+		if isIn(m.lending, m.traitsOf(d), false) {
 			went++
 		}
 	}
