@@ -214,10 +214,11 @@ func (a *attempt) match(ctx context.Context) error {
 	}
 	m.collect()
 	a.isAnother = a.file.Handover.isRenamed || hasHeir || m.hasChangedPlaces()
-	if m.isEarlierTable() && !a.isAnother {
-		// A file that has been written since still has its texts, so an equal row here is a twin and hasn't moved.
+	hasStayed := func(r *arrival) bool { return m.find(m.ownFile, sameText, r.traits) != nil }
+	if m.isEarlierTable() && !a.isAnother && !slices.ContainsFunc(m.all, hasStayed) {
+		// Today's reader makes other texts of this table. An equal row of a rewritten file is a twin, and hasn't moved.
 		m.lending = slices.DeleteFunc(m.lending, func(f *storedFile) bool {
-			return len(f.docs) > 0 && f.docs[0].earlier == nil && !isParked(f.docs[0].File)
+			return len(f.docs) > 0 && !isFromBefore(f.docs[0])
 		})
 	}
 	m.matchEqual()
@@ -266,6 +267,9 @@ func (m *matcher) isEarlierTable() bool {
 	return len(m.own) > 0 && m.own[0].earlier != nil && !files.IsOneDocument(m.file.Name)
 }
 
+// isFromBefore reports whether a document is an earlier release's, or a copy that was parked before its file changed.
+func isFromBefore(d *stored) bool { return d.earlier != nil || isParked(d.File) }
+
 // hasChangedPlaces reports whether most of the file's rows have come from other files, or gone to them. It is for the
 // tables of earlier releases, which record no hash of their bytes, so that Plan can't see a swap.
 func (m *matcher) hasChangedPlaces() bool {
@@ -277,7 +281,7 @@ func (m *matcher) hasChangedPlaces() bool {
 	isIn := func(files []*storedFile, t *traits, isEarlier bool) bool {
 		return slices.ContainsFunc(files, func(f *storedFile) bool {
 			found := m.find(f, sameText, t)
-			return found != nil && (found[0].earlier != nil) == isEarlier
+			return found != nil && isFromBefore(found[0]) == isEarlier
 		})
 	}
 	var stayed, came, went int
