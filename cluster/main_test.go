@@ -11,6 +11,5 @@ import (
 // TestMain fails the package if a test leaves a goroutine behind.
 func TestMain(m *testing.M) {
 	testenv.TakeTurn(6)
-	// A stopped Raft may never complete a future, and the library has no way to end the wait for one: see wait.
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("github.com/hashicorp/raft.(*deferError).Error"))
+	goleak.VerifyTestMain(m)
 }

@@ -121,7 +121,7 @@ func notMember(id string) error {
 // configure waits for a change of Raft's configuration, and translates its error. A change has no
 // index if the library refused it before it wrote an entry.
 func (m *membership) configure(ctx context.Context, change raft.IndexFuture) error {
-	err := wait(ctx, change)
+	err := m.replica.wait(ctx, change)
 	switch {
 	case err == nil:
 		failpoint.Hit(failpoint.MemberChange)
@@ -240,7 +240,7 @@ func (m *membership) takeIn(ctx context.Context, req *announceRequest) (*announc
 
 // barrier waits until everything in the log is committed.
 func (m *membership) barrier(ctx context.Context) error {
-	err := wait(ctx, m.replica.raft.Load().Barrier(enqueueTimeout))
+	err := m.replica.wait(ctx, m.replica.raft.Load().Barrier(enqueueTimeout))
 	if errors.Is(err, raft.ErrNotLeader) {
 		return m.roster.notLeader()
 	}

@@ -120,7 +120,8 @@ func (m *membership) transfer(ctx context.Context, to string) error {
 	if best == nil {
 		return noSuccessor(voters)
 	}
-	if err := wait(ctx, m.replica.raft.Load().LeadershipTransferToServer(best.ID, best.Address)); err != nil {
+	transfer := m.replica.raft.Load().LeadershipTransferToServer(best.ID, best.Address)
+	if err := m.replica.wait(ctx, transfer); err != nil {
 		if ctx.Err() != nil {
 			return &contract.OutcomeUnknownError{Cause: err} // it may still be under way
 		}

@@ -122,7 +122,7 @@ func (s *snapshots) take(ctx context.Context) (index uint64, err error) {
 	if err := s.replica.reload(func(c *raft.ReloadableConfig) { c.TrailingLogs = trailing }); err != nil {
 		return 0, fmt.Errorf("cluster: set trailing logs: %w", err)
 	}
-	err = wait(ctx, s.replica.raft.Load().Snapshot())
+	err = s.replica.wait(ctx, s.replica.raft.Load().Snapshot())
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return 0, fmt.Errorf("cluster: take snapshot: %w", err)
 	}

@@ -189,7 +189,7 @@ var mutants = []mutant{
 		name:   "truncate.early",
 		breaks: "the log is cut before the snapshot that replaces it exists",
 		edits: []edit{
-			before("cluster/snapshots.go", "err = wait(ctx, s.replica.raft.Load().Snapshot())", `
+			before("cluster/snapshots.go", "err = s.replica.wait(ctx, s.replica.raft.Load().Snapshot())", `
 				reached()
 				applied := s.replica.raft.Load().AppliedIndex()
 				if first, err := s.log.FirstIndex(); err == nil && first > 0 && applied > first+trailing {
