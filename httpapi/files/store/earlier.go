@@ -133,6 +133,38 @@ func (d *stored) earlierContent() string {
 	return ""
 }
 
+// judgeEarlierTable does for an earlier release's table what Plan can't, because such a table records no hash of its
+// bytes. The table is another one if most of its rows have come from other files, or gone to them.
+//
+// Today's reader may make other texts of the same rows. Then a table with equal rows that has been stored just before
+// this one has all of this one's texts. So a text counts as come only from a document that is older than the import.
+func (m *matcher) judgeEarlierTable() {
+	if len(m.own) == 0 || m.own[0].earlier == nil || files.IsOneDocument(m.file.Name) {
+		return
+	}
+	isOlder := func(d *stored) bool { return d.earlier != nil || isParked(d.File) }
+	isNewer := func(d *stored) bool { return !isOlder(d) }
+	var stayed, came, went int
+	others := m.files()[1:]
+	for _, r := range m.all {
+		if m.find(m.ownFile, sameText, r.traits) != nil {
+			stayed++
+		} else if slices.ContainsFunc(m.findIn(others, sameText, r.traits), isOlder) {
+			came++
+		}
+	}
+	for _, d := range m.own {
+		if slices.ContainsFunc(m.findIn(m.lending, sameText, m.traitsOf(d)), isNewer) {
+			went++
+		}
+	}
+	m.isAnother = 2*stayed < len(m.own) && (2*came > len(m.all) || 2*went > len(m.own))
+	if stayed == 0 && !m.isAnother {
+		isRewritten := func(f *storedFile) bool { return len(f.docs) > 0 && isNewer(f.docs[0]) }
+		m.lending = slices.DeleteFunc(m.lending, isRewritten)
+	}
+}
+
 // isEarlierUnchanged reports whether an earlier release has made the stored document of the same file or row.
 func (a *attempt) isEarlierUnchanged(e *entry) bool {
 	earlier := e.former.earlier

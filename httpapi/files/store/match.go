@@ -213,13 +213,9 @@ func (a *attempt) match(ctx context.Context) error {
 		}
 	}
 	m.collect()
-	a.isAnother = a.file.Handover.isRenamed || hasHeir || m.hasChangedPlaces()
-	hasStayed := func(r *arrival) bool { return m.find(m.ownFile, sameText, r.traits) != nil }
-	if m.isEarlierTable() && !a.isAnother && !slices.ContainsFunc(m.all, hasStayed) {
-		// Today's reader makes other texts of this table. An equal row of a rewritten file is a twin, and hasn't moved.
-		m.lending = slices.DeleteFunc(m.lending, func(f *storedFile) bool {
-			return len(f.docs) > 0 && !isFromBefore(f.docs[0])
-		})
+	a.isAnother = a.file.Handover.isRenamed || hasHeir
+	if !a.isAnother {
+		m.judgeEarlierTable()
 	}
 	m.matchEqual()
 	if err := m.matchAlike(ctx); err != nil {
@@ -233,9 +229,14 @@ func (m *matcher) files() []*storedFile {
 	return slices.Concat([]*storedFile{m.ownFile}, m.leaving, m.lending)
 }
 
-// isIn reports whether one of the files has a document with a clue in common with a text.
-func (m *matcher) isIn(files []*storedFile, c clue, t *traits) bool {
-	return slices.ContainsFunc(files, func(f *storedFile) bool { return m.find(f, c, t) != nil })
+// findIn returns, of each file, the first document that has a clue in common with a text.
+func (m *matcher) findIn(files []*storedFile, c clue, t *traits) (firsts []*stored) {
+	for _, f := range files {
+		if found := m.find(f, c, t); found != nil {
+			firsts = append(firsts, found[0])
+		}
+	}
+	return firsts
 }
 
 // collect sets m.all. Of a huge new file, it keeps only the first documents and those that are known to be stored.
@@ -253,52 +254,13 @@ func (m *matcher) collect() {
 		r.hasOwnID = !r.isNumbered && !m.isNamedAfter(id, doc.Path)
 		if stem, _ := splitNumber(id); r.isNumbered && m.tables[stem] != nil {
 			m.tables[stem].rows = append(m.tables[stem].rows, r)
-		} else if position >= maxCompared && !m.isIn(candidates, sameText, r.traits) &&
-			!m.isIn(candidates, sameID, r.traits) && !m.file.Handover.isRenamed {
+		} else if position >= maxCompared && m.findIn(candidates, sameText, r.traits) == nil &&
+			m.findIn(candidates, sameID, r.traits) == nil && !m.file.Handover.isRenamed {
 			continue
 		}
 		m.all = append(m.all, r)
 		m.arrivals[position] = r
 	}
-}
-
-// isEarlierTable reports whether the file's stored version is a table that an earlier release has written.
-func (m *matcher) isEarlierTable() bool {
-	return len(m.own) > 0 && m.own[0].earlier != nil && !files.IsOneDocument(m.file.Name)
-}
-
-// isFromBefore reports whether a document is an earlier release's, or a copy that was parked before its file changed.
-func isFromBefore(d *stored) bool { return d.earlier != nil || isParked(d.File) }
-
-// hasChangedPlaces reports whether most of the file's rows have come from other files, or gone to them. It is for the
-// tables of earlier releases, which record no hash of their bytes, so that Plan can't see a swap.
-func (m *matcher) hasChangedPlaces() bool {
-	if !m.isEarlierTable() {
-		return false
-	}
-	// A text comes from a document that the earlier release has stored, and goes to one that has been written since.
-	// Otherwise two tables with equal rows would look swapped whenever today's reader makes other texts of them.
-	isIn := func(files []*storedFile, t *traits, isEarlier bool) bool {
-		return slices.ContainsFunc(files, func(f *storedFile) bool {
-			found := m.find(f, sameText, t)
-			return found != nil && isFromBefore(found[0]) == isEarlier
-		})
-	}
-	var stayed, came, went int
-	others := m.files()[1:]
-	for _, r := range m.all {
-		if m.find(m.ownFile, sameText, r.traits) != nil {
-			stayed++
-		} else if isIn(others, r.traits, true) {
-			came++
-		}
-	}
-	for _, d := range m.own {
-		if isIn(m.lending, m.traitsOf(d), false) {
-			went++
-		}
-	}
-	return 2*stayed < len(m.own) && (2*came > len(m.all) || 2*went > len(m.own))
 }
 
 // bind records that an arrival is a version of a stored text.

@@ -140,6 +140,44 @@ func movedTextScenarios(isUpload bool, run func(name string, test func(f *folder
 		})
 	}
 
+	for writes := range int32(4) {
+		run(fmt.Sprint("earlier tables swap names, and a sync ends after write ", writes), func(f *foldertest.Folder) {
+			a, b := "id,text\n1,"+salaries+"\n", "id,text\n1,"+pumps+"\n"
+			f.Write("a.csv", a, "b.csv", b)
+			succeed(f, "--sync")
+			f.AsReleased(isUpload)
+			label(f, "1", "b.csv#1")
+			f.Write("a.csv", b, "b.csv", a)
+			f.Importer(f.RefusingWrite(writes+1), "--sync")
+			succeed(f, "--sync")
+			f.Want("1=" + pumps + " b.csv#1=" + salaries)
+			f.WantField("tag", `1="b.csv#1" b.csv#1="1"`)
+		})
+	}
+
+	run("earlier tables with equal rows get other equal rows", func(f *foldertest.Folder) {
+		before, now := tableOf(salaries, pumps), tableOf(salaries+" alone", pumps+" alone")
+		f.Write("a.csv", before, "b.csv", before)
+		succeed(f, "--sync")
+		f.AsReleased(isUpload)
+		f.Patch("a.csv:1", `{"a":1}`)
+		f.Patch("b.csv:2", `{"b":2}`)
+		f.Write("a.csv", now, "b.csv", now)
+		succeed(f, "--sync")
+		f.WantField("a", "a.csv:1=1")
+		f.WantField("b", "b.csv:2=2")
+	})
+
+	run("a row moves into an earlier table", func(f *foldertest.Folder) {
+		f.Write("a.csv", tableOf("one", "two", salaries), "b.csv", tableOf("three", "four", pumps))
+		succeed(f, "--sync")
+		f.AsReleased(isUpload)
+		label(f, "a.csv:3", "b.csv:3")
+		f.Write("a.csv", tableOf(pumps, "one", "two"), "b.csv", tableOf(salaries, "three", "four"))
+		succeed(f, "--sync")
+		f.WantField("tag", `a.csv:4="b.csv:3" b.csv:4="a.csv:3"`)
+	})
+
 	run("notes are renamed and edited", func(f *foldertest.Folder) {
 		f.Write("a.md", salaries, "b.md", pumps, "c.md", keys, "stays.md", "Stays")
 		succeed(f, asOwner...)
