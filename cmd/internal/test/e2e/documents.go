@@ -100,7 +100,8 @@ func ListAll(n *proctest.Node, collection string, query url.Values, body any) (a
 	for cursor := ""; ; {
 		var page wire.DocumentList
 		n.Must(http.StatusOK, http.MethodPost, collection+"/list?"+query.Encode()+cursor, body, &page)
-		if all = append(all, page.Items...); page.NextCursor == "" {
+		all = append(all, page.Items...)
+		if page.NextCursor == "" {
 			return all
 		}
 		cursor = "&cursor=" + page.NextCursor

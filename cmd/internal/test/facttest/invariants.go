@@ -115,7 +115,8 @@ func (m memory) isConsistent(views map[string][]string, hasReturnTimes bool) err
 	}
 	slices.Sort(current)
 	for name, ids := range views {
-		if slices.Sort(ids); !slices.Equal(ids, current) {
+		slices.Sort(ids)
+		if !slices.Equal(ids, current) {
 			return fmt.Errorf("agree: %s has %q, and current are %q", name, ids, current)
 		}
 	}
