@@ -93,8 +93,9 @@ released-data: setup ## store a data directory of the last release or FROM=v0.1.
 # With PROCTEST_RACE, package proctest builds the server with the race detector, and a node that reports a race fails
 # its test. The detector doesn't see into RocksDB, which is C++. Under the detector, each end-to-end test needs the
 # whole machine, so they run one at a time, and without those that need pip or npm.
-race: setup ## run the fast and the end-to-end tests with the race detector, also against servers built with it
-	go test -race -count 1 -short -timeout 30m $$(go list ./... | grep -vF $$(go list $(E2E)))
+race: setup ## run the fast tests, those of cluster, and the end-to-end tests with the race detector
+	go test -race -count 1 -timeout 1h -skip '_Timed$$' ./cluster/...
+	go test -race -count 1 -short -timeout 30m $$(go list ./... | grep -vF -e $$(go list ./cluster) -e $$(go list $(E2E)))
 	PROCTEST_RACE=1 go test -race -count 1 -p 1 -parallel 1 -timeout 2h -skip Guide \
 		$(HARNESSES)/proctest $(filter-out %/clients,$(E2E_FOLDERS))
 	PROCTEST_RACE=1 SNIPDB_CHAOS_SEED=$(RANDOM_SEED) SNIPDB_CHAOS_DURATION=60s \
