@@ -33,16 +33,16 @@ import { sendRead } from "./reads.js";
  *   index: number, text: string, revision: number, seen: Snippet[], sawAll: boolean, accepted?: string[],
  * } & Attempt} TextEdit
  */
+/** @typedef {{ index?: undefined, before: Details, after: Details } & Attempt} DetailsEdit of title and metadata */
 /**
- * An edit of title and metadata. `clashes` are those that the user has been shown.
- * @typedef {{ index?: undefined, before: Details, after: Details, clashes?: string } & Attempt} DetailsEdit
+ * `clashes` are the fields that somebody else has changed too, as the user has been shown them.
+ * @typedef {{ unconfirmed?: Write, clashes?: string, error?: string, saving?: boolean }} Attempt
  */
-/** @typedef {{ unconfirmed?: Write, error?: string, saving?: boolean }} Attempt */
 /**
- * A request that saves an edit. After a repetition, `resume` reads the document, and returns whether the edit is saved.
- * If the user has typed more, it turns that into an edit of what the request has stored.
+ * A request that saves an edit. After a repetition, `resume` turns the edit into one of what the request has stored,
+ * and returns whether the user has typed nothing since.
  * @typedef {{
- *   path: string, options: import("./api.js").Options, resume: (reply: import("./api.js").Reply) => Promise<boolean>,
+ *   path: string, options: import("./api.js").Options, resume: (reply: import("./api.js").Reply) => boolean,
  * }} Write
  */
 /** @typedef {TextEdit | DetailsEdit} Edit */
@@ -250,13 +250,17 @@ export function documentPage(collection, id, params, tools) {
     redraw();
   }
 
-  const mayDiscard = async () =>
-    !edit || !changed(edit) || confirm("Discard what you changed?", "You have not saved it.", "Discard");
+  async function mayDiscard() {
+    const state = edit?.unconfirmed || edit?.saving ? "It may have been saved or not." : "You have not saved it.";
+    return !edit || !changed(edit) || confirm("Discard what you changed?", state, "Discard");
+  }
 
   /** @param {Edit} next */
   async function begin(next) {
+    const former = edit;
     if (await mayDiscard()) edit = next;
     redraw();
+    if (edit !== former && former?.unconfirmed) await load();
   }
 
   async function cancel() {
@@ -276,24 +280,39 @@ export function documentPage(collection, id, params, tools) {
   }
 
   /**
-   * Sends a write, and keeps it in `unconfirmed` while its outcome is unknown. The next attempt to save begins by
-   * repeating it with the same idempotency key, so it is stored once.
+   * Sends a write, and keeps it in `unconfirmed` if its outcome is unknown. Until `settle` has cleared that, the edit
+   * offers only Save, because the repetition would carry out the user's earlier choice in a conflict, not a new one.
    * @param {Edit} mine @param {Write} write
    */
   async function store(mine, write) {
     write.options.key ??= newKey();
     try {
       const reply = await send(write.path, write.options);
-      mine.unconfirmed = undefined;
+      reply.json(); // a proxy's sign-in page is no confirmation
       return reply;
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       // If the cluster or a proxy turns a repetition away, that says nothing about the first request.
       const isVerdict = error.status >= 400 && error.status < 500 && error.status !== 429 && error.code !== "unknown";
-      if (error.maybe) mine.unconfirmed = write;
+      if (error.maybe) Object.assign(mine, { unconfirmed: write, clashes: undefined });
       else if (isVerdict) mine.unconfirmed = undefined;
       throw error;
     }
+  }
+
+  /**
+   * Repeats an unconfirmed write with its idempotency key, so it is stored once, and returns whether the edit is saved.
+   * What the user has typed since must wait until the page shows the write, or it would seem to need a new place.
+   * @param {Edit} mine @param {Write} write
+   */
+  async function settle(mine, write) {
+    const reply = await store(mine, write);
+    const isSaved = write.resume(reply);
+    await load(Math.max(mine.index ?? 0, snippets.length - 1));
+    const isShown = doc && doc.revision >= revisionOf(reply);
+    if (!isSaved && !isShown) throw failure ?? new Failure("behind", "The node still shows an older version.");
+    mine.unconfirmed = undefined;
+    return isSaved;
   }
 
   /**
@@ -308,8 +327,7 @@ export function documentPage(collection, id, params, tools) {
     say(""); // an earlier "Saved" must not be taken for this one's
     for (let tries = 1; doc && edit === mine; tries++) {
       try {
-        const earlier = mine.unconfirmed;
-        const isSaved = earlier && (await earlier.resume(await store(mine, earlier)));
+        const isSaved = mine.unconfirmed && (await settle(mine, mine.unconfirmed));
         if (isSaved || (await write(doc))) {
           if (edit === mine) end();
           say("Saved");
@@ -355,14 +373,11 @@ export function documentPage(collection, id, params, tools) {
     const sawAll = !cursor;
     const sent = mine.text;
     /** @param {import("./api.js").Reply} reply */
-    async function resume(reply) {
+    function resume(reply) {
       const place = index < 0 ? reply.json().snippet_count - 1 : index;
-      await load(Math.max(place, snippets.length - 1));
-      if (mine.text === sent) return true;
       const seen = [...others, { index: place, content, embedded: false }];
       Object.assign(mine, { index: place, revision: revisionOf(reply), seen, sawAll });
-      if (failure) throw failure; // the rest of the edit must not be saved against the version from before the write
-      return false;
+      return mine.text === sent;
     }
     const append = { path: pathOf("snippets"), options: { method: "POST", json: { content: [content] } } };
     const options = { method: "PATCH", revision: now.revision, json: { content } };
@@ -396,9 +411,8 @@ export function documentPage(collection, id, params, tools) {
       if (areNew) return false;
       const options = { method: "PATCH", revision: now.revision, json: merged[winner] };
       const sent = { ...mine.after };
-      async function resume() {
+      function resume() {
         mine.before = sent;
-        await load();
         return !changed(mine);
       }
       if (Object.keys(options.json).length > 0) await store(mine, { path: pathOf(), options, resume });
@@ -693,7 +707,10 @@ export function documentPage(collection, id, params, tools) {
           s.embedded ? " · embedded" : " · words only",
         ),
         homeless
-          ? action(`Replace with mine: snippet ${s.index + 1}`, "Replace with mine", () => saveAt(homeless, s.index, now))
+          ? !homeless.unconfirmed &&
+            action(`Replace with mine: snippet ${s.index + 1}`, "Replace with mine", () =>
+              saveAt(homeless, s.index, now),
+            )
           : mayEdit() && [
               action(`Edit snippet ${s.index + 1}`, "Edit", () => changeText(s.index, now), refocus(s.index)),
               // A deletion would take its place from the snippet that is being edited.
@@ -712,9 +729,9 @@ export function documentPage(collection, id, params, tools) {
 
   /**
    * The form of an edit.
-   * @param {Edit} mine @param {import("./draw.js").Child} inputs @param {import("./draw.js").Child} buttons
+   * @param {Edit} mine @param {import("./draw.js").Child} inputs @param {import("./draw.js").Child} [choices]
    */
-  const editing = (mine, inputs, buttons = submit(mine, "Save")) =>
+  const editing = (mine, inputs, choices) =>
     h(
       "form.edit",
       {
@@ -734,7 +751,12 @@ export function documentPage(collection, id, params, tools) {
       },
       inputs,
       mine.error && h("p.problem", { role: "alert" }, mine.error),
-      h("div.actions", null, buttons, h("button", { type: "button", onclick: cancel }, "Cancel")),
+      h(
+        "div.actions",
+        null,
+        (!mine.unconfirmed && choices) || submit(mine, "Save"),
+        h("button", { type: "button", onclick: cancel }, "Cancel"),
+      ),
     );
 
   /** @param {Edit} mine @param {string} label */
@@ -763,11 +785,12 @@ export function documentPage(collection, id, params, tools) {
       mine,
       [
         h("h2", null, "Your text"),
-        h(
-          "p.theirs",
-          { role: "alert" },
-          "Somebody else changed this document in the meantime, so your text isn't saved yet. Choose its place.",
-        ),
+        !mine.unconfirmed &&
+          h(
+            "p.theirs",
+            { role: "alert" },
+            "Somebody else changed this document in the meantime, so your text isn't saved yet. Choose its place.",
+          ),
         textField(mine, "Your text"),
         h("small", null, `You began with snippet ${mine.index + 1}: `, h("bdi", null, excerpt(originalOf(mine)))),
       ],
@@ -806,9 +829,13 @@ export function documentPage(collection, id, params, tools) {
             h("p", null, "Your changes to other fields are saved with either choice."),
           ),
       ],
-      [
-        submit(mine, mine.clashes ? "Replace them with mine" : "Save"),
-        mine.clashes && h("button", { type: "button", onclick: () => saveDetails(mine, "theirs") }, "Keep theirs"),
+      mine.clashes && [
+        submit(mine, "Replace them with mine"),
+        h(
+          "button",
+          { type: "button", disabled: mine.saving, onclick: () => saveDetails(mine, "theirs") },
+          "Keep theirs",
+        ),
       ],
     );
 

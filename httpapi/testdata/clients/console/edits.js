@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { check, complaints, see, shown } from "./pages.js";
-import { ana, anasToken, asRoot, browser, request, rootToken, signIn } from "./users.js";
+import { ana, anasToken, asRoot, browser, request, rootToken, signIn, url } from "./users.js";
 
 /** Starts the import of a file into the collection of the page. */
 async function importFile({ page, button }) {
@@ -297,13 +297,15 @@ async function touchedFields({ page, go, button, prefix }) {
   }
 }
 
+const lose = async (route) => (await route.fetch()) && route.abort();
+const drop = (route) => route.abort();
+
 /** A write is stored once, and with the user's last text, whatever has become of its first request. */
 async function lostResponses({ page, go, button, prefix }) {
   const path = `/v1/collections/${prefix}-shared/docs/lost`;
-  const lose = async (route) => (await route.fetch()) && route.abort();
   const loseInProxy = async (route) => (await route.fetch()) && route.fulfill({ status: 502, body: "Bad Gateway" });
   const refuseInProxy = (route) => route.fulfill({ status: 404, body: "Not Found" });
-  const drop = (route) => route.abort();
+  const signInPage = (route) => route.fulfill({ contentType: "text/html", body: "<h1>Sign in</h1>" });
   const refuse = (route) =>
     route.fulfill({ status: 503, json: { code: "no_leader", detail: "no leader is known", outcome: "not_applied" } });
   const faults = [];
@@ -316,7 +318,8 @@ async function lostResponses({ page, go, button, prefix }) {
     ["Add a snippet", [lose, refuseInProxy], "Tow", "Two", ["", "One", "Two"]],
     ["Add a snippet", [loseInProxy, refuse], "Three", "Three", ["", "One", "Two", "Three"]],
     ["Add a snippet", [drop], "Fuor", "Four", ["", "One", "Two", "Three", "Four"]],
-    ["Edit snippet 1", [lose], "Nil", "One", ["", "One", "Two", "Three", "Four"]],
+    ["Edit snippet 1", [drop, signInPage], "Nil", "Nil", ["", "Nil", "Two", "Three", "Four"]],
+    ["Edit snippet 1", [lose], "Nul", "One", ["", "One", "Two", "Three", "Four"]],
     ["Edit title and metadata", [lose], "Tilte", "Title", ["Title", "One", "Two", "Three", "Four"]],
   ]) {
     const field = page.locator("form.edit :is(input, textarea)").first();
@@ -334,6 +337,105 @@ async function lostResponses({ page, go, button, prefix }) {
     assert.deepEqual([title, ...snippets.map((s) => s.content)], stored);
   }
   await page.unrouteAll();
+}
+
+/** While a write's outcome is unknown, the page offers no choice that its repetition would contradict. */
+async function lostChoices({ page, go, button, answer, prefix }) {
+  const path = `/v1/collections/${prefix}-shared/docs/choice`;
+  const texts = async () => (await asRoot("GET", path)).snippets.map((s) => s.content);
+  const status = async () => (await asRoot("GET", path)).metadata.status;
+  const form = page.locator("form.edit");
+  let fault, readFault;
+  await page.route("**/docs/choice{,/**}*", (route) => {
+    const handle = route.request().method() === "GET" ? readFault : fault;
+    return handle ? handle(route) : route.continue();
+  });
+  async function fail(choice, how) {
+    fault = how;
+    await button(choice).click();
+    await page.evaluate(() => new Promise(requestAnimationFrame)); // the next frame removes an earlier problem
+    await form.locator(".problem").waitFor();
+    fault = undefined;
+    assert.deepEqual(await form.getByRole("button").allInnerTexts(), ["Save", "Cancel"], `after ${choice}`);
+    assert.equal(await page.getByText("Replace with mine").count(), 0);
+  }
+  async function finish(choice) {
+    await button(choice).click();
+    await form.waitFor({ state: "detached" });
+  }
+  async function begin(start, changes, meanwhile) {
+    await asRoot("PUT", path, { owner: ana, title: "Plan", content: ["One"], metadata: { status: "draft" } });
+    await go(`${prefix}-shared/choice`, "Plan");
+    await button(start).click();
+    for (const [label, text] of Object.entries(changes)) await page.getByLabel(label, { exact: true }).fill(text);
+    if (!meanwhile) return;
+    await meanwhile();
+    await button("Save").click();
+    await page.locator(".theirs").waitFor();
+  }
+  const beginClash = () =>
+    begin("Edit title and metadata", { Title: "Mine", "Metadata, as JSON": '{"status": "done"}' }, () =>
+      asRoot("PATCH", path, { metadata: { status: "approved" } }),
+    );
+
+  for (const how of [drop, lose]) {
+    await beginClash();
+    await fail("Replace them with mine", how);
+    await finish("Save");
+    assert.equal(await status(), "done");
+  }
+
+  // The choice was for one request. If that is refused, or the user types more in the field, the page asks again.
+  for (const [how, meanwhile] of [
+    [drop, () => asRoot("PATCH", path, { metadata: { round: 2 } })],
+    [lose, () => page.getByLabel("Metadata, as JSON").fill('{"status": "late"}')],
+  ]) {
+    await beginClash();
+    await fail("Keep theirs", how);
+    await meanwhile();
+    await button("Save").click();
+    await finish("Keep theirs");
+    assert.equal(await status(), "approved");
+  }
+
+  // The repetition succeeds, but the page can't read its result, or reads an older version.
+  for (const isStale of [false, true]) {
+    await begin("Edit snippet 1", { "Text of snippet 1": "Mien" }, () =>
+      asRoot("PATCH", `${path}/snippets/0`, { content: "Theirs" }),
+    );
+    const old = await page.request.get(`${url}${path}/snippets`, { headers: { Authorization: `Bearer ${rootToken}` } });
+    await fail("Add at the end", lose);
+    await page.getByLabel("Your text").fill("Mine");
+    readFault = isStale ? (route) => route.fulfill({ response: old }) : drop;
+    await fail("Save");
+    readFault = undefined;
+    await finish("Save");
+    assert.deepEqual(await texts(), ["Theirs", "Mine"]);
+  }
+
+  // A user who turns to another edit sees what has become of the first, and so doesn't type it again.
+  await begin("Add a snippet", { "Text of the new snippet": "Two" });
+  await fail("Save", lose);
+  await button("Edit snippet 1").click();
+  await answer("It may have been saved", "Discard");
+  await page.getByRole("region", { name: "Snippet 2" }).getByText("Two").waitFor();
+  await page.unrouteAll();
+}
+
+/** A deletion whose response is lost never takes the snippet that has moved into the place. */
+async function lostDeletion({ page, go, button, answer, prefix }) {
+  const path = `/v1/collections/${prefix}-shared/docs/twins`;
+  await asRoot("PUT", path, { owner: ana, content: ["ok", "ok", "ok"] });
+  await go(`${prefix}-shared/twins`, "twins");
+  await page.route("**/docs/twins/**", (route) => (route.request().method() === "GET" ? drop : lose)(route));
+  await button("Delete snippet 1").click();
+  await answer("Delete this snippet?", "Delete");
+  await see(page, "It may have been deleted");
+  await page.unrouteAll();
+  await button("Delete snippet 1").click();
+  await answer("Delete this snippet?", "Delete");
+  await see(page, "Somebody changed the document just now");
+  assert.equal((await asRoot("GET", path)).snippets.length, 2);
 }
 
 async function forgetting({ page, api, go, button, answer, prefix }) {
@@ -391,7 +493,7 @@ async function missingCollection({ page, go, prefix }) {
 
 const scenarios = [
   points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, touchedFields, lostResponses,
-  forgetting, missingCollection,
+  lostChoices, lostDeletion, forgetting, missingCollection,
 ];
 for (const [token, prefix] of [
   [rootToken, "root"],
