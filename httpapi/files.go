@@ -96,7 +96,7 @@ func syncFolder(c *call) (*reply, error) {
 }
 
 // folderAdvice is for a folder that is too large for the route sync. The usual advice to send less would do harm.
-const folderAdvice = "use snipctl import --sync, or sync each subfolder with a source and an id_prefix of its own. " +
+const folderAdvice = "or use snipctl import --sync with the same source. " +
 	"Never send a part of the list, because the other files would count as deleted"
 
 // withFolderAdvice corrects the advice of an error for lack of memory.

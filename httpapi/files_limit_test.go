@@ -50,3 +50,14 @@ func TestAFolderThatIsTooLargeGetsTrueAdvice(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLargestTableThatANodeTakesCanBeUploadedAgain(t *testing.T) {
+	n := startNode(t, func(o *settings) { o.BodyMemory = 1 << 20 })
+	for rows := 4000; ; rows -= rows / 10 {
+		table := "text\n" + strings.Repeat("A row\n", rows)
+		if n.do(t, "POST", "/v1/collections/c/files?name=t.csv", table).status == 200 {
+			n.want(t, 200, nil, "POST", "/v1/collections/c/files?name=t.csv", strings.Replace(table, "A", "One", 1))
+			return
+		}
+	}
+}
