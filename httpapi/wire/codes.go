@@ -140,7 +140,7 @@ var Codes = []CodeInfo{
 		"Read the document again; nothing was changed."},
 	{CodeKeyReused, 422, RetryNever, "The idempotency key was used for a different request",
 		"Use a new key for a new request."},
-	{CodeLimitExceeded, 422, RetryNever, "The write would exceed a limit of the data model",
+	{CodeLimitExceeded, 422, RetryNever, "The request would exceed a limit",
 		"Split the document, or delete something first."},
 	{CodeBodyTooLarge, 413, RetryNever, "The body is too large for this route", "Send less at once."},
 	{CodeQueryTooLong, 414, RetryNever, "The query string is too long",
