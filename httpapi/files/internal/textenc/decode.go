@@ -79,7 +79,11 @@ type validator struct {
 }
 
 func (v *validator) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
-	nDst, nSrc, err = encoding.UTF8Validator.Transform(dst, src, atEOF)
+	if len(src) <= len(dst) && utf8.Valid(src) { // this is many times faster than UTF8Validator
+		nDst, nSrc = copy(dst, src), len(src)
+	} else {
+		nDst, nSrc, err = encoding.UTF8Validator.Transform(dst, src, atEOF)
+	}
 	valid := dst[:nDst]
 	// Two encodings can pass for UTF-8. ISO 2022 has this escape, and UTF-16 a NUL by the end of its first line.
 	valid, _, _ = bytes.Cut(valid, []byte("\x1b$"))
