@@ -82,10 +82,13 @@ func (d *Document) Texts() []string {
 	return texts
 }
 
+// digestBufferBytes holds a usual snippet with its vector. A buffer of a constant size needs no allocation.
+const digestBufferBytes = 8 << 10
+
 // Digest returns a SHA-256 of an owner, and of all that a put stores of the document besides its id and its owner. It
 // is stored, so it must stay the same for the same document.
 func (d *Document) Digest(owner snippet.Owner) []byte {
-	var buffer []byte
+	buffer := make([]byte, 0, digestBufferBytes)
 	add := func(texts ...string) {
 		for _, text := range texts {
 			buffer = append(binary.AppendUvarint(buffer, uint64(len(text))), text...)
