@@ -286,7 +286,12 @@ func (c *columnFormat) date(cell string) (string, error) {
 	if len(cell) < len("1/1/2024") || len(cell) > len("2024-09-30 12:00:00.123456789+05:30") {
 		return "", nil
 	}
-	for _, layout := range instants {
+	// Each layout that fails allocates an error, so those with a time are tried only if the cell may have one.
+	zoned, clocks := instants, timeLayouts
+	if !strings.Contains(cell, ":") {
+		zoned, clocks = nil, []string{""}
+	}
+	for _, layout := range zoned {
 		if at, err := time.Parse(layout, cell); err == nil {
 			return at.UTC().Format(time.RFC3339Nano), nil
 		}
@@ -300,7 +305,7 @@ func (c *columnFormat) date(cell string) (string, error) {
 		}
 	}
 	for _, date := range layouts {
-		for _, clock := range timeLayouts {
+		for _, clock := range clocks {
 			if at, err := time.Parse(date+clock, cell); err == nil {
 				if clock == "" {
 					return at.Format(time.DateOnly), nil
