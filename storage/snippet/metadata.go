@@ -115,7 +115,7 @@ type objectField struct{ name, value []byte }
 
 // sortedFields returns the fields of a valid object without white space, by name. Of equal names it keeps the last.
 func sortedFields(object []byte) []objectField {
-	var fields []objectField
+	fields := make([]objectField, 0, 8) // growing from nothing takes a fifth of the time of CanonicalMetadata
 	for name, value := range objectFields(object) {
 		fields = append(fields, objectField{unquote(name), value})
 	}
