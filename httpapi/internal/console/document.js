@@ -14,7 +14,7 @@ import { hasLink, headline, isFact, isGenerated, loadFacts } from "./facts.js";
 import { ago, counted, exactlyAhead, excerpt, moment, ownerName } from "./format.js";
 import { address, wayBack } from "./hits.js";
 import { hasPassedSince, pollMs, resting } from "./live.js";
-import { markdown, mayBeMarkdown } from "./markdown.js";
+import { isMarkdown, markdown } from "./markdown.js";
 import { isObject, merge, parseExactly, print, userFields } from "./metadata.js";
 import { listsPoints, noText, pointID, pointName, shownName } from "./points.js";
 import { sendRead } from "./reads.js";
@@ -110,8 +110,9 @@ export function documentPage(collection, id, params, tools) {
   let failure;
   let busy = false;
   let readAt = 0;
-  /** Whether the user wants to see the texts as they are stored, and not as rendered Markdown. */
-  let source = false;
+  /** Whether the user wants rendered Markdown. Until they choose, the format decides. @type {boolean | undefined} */
+  let wantsMarkdown;
+  const rendersMarkdown = () => wantsMarkdown ?? isMarkdown(doc?.metadata);
   /** Whether the user wants to see all of the metadata, although it is too large for the list. */
   let wholeMetadata = false;
   /** Whether the page is still shown. */
@@ -583,18 +584,17 @@ export function documentPage(collection, id, params, tools) {
       h(
         "div.actions",
         null,
-        mayBeMarkdown(now.metadata) &&
-          h(
-            "button.plain",
-            {
-              type: "button",
-              onclick: () => {
-                source = !source;
-                redraw();
-              },
+        h(
+          "button.plain",
+          {
+            type: "button",
+            onclick: () => {
+              wantsMarkdown = !rendersMarkdown();
+              redraw();
             },
-            source ? "Render Markdown" : "Show source",
-          ),
+          },
+          rendersMarkdown() ? "Show source" : "Render Markdown",
+        ),
         mayEdit() &&
           h(
             "button",
@@ -717,13 +717,13 @@ export function documentPage(collection, id, params, tools) {
               (edit?.index ?? -1) < 0 && action(`Delete snippet ${s.index + 1}`, "Delete", () => removeSnippet(s, now)),
             ],
       ),
-      body(s, now),
+      body(s),
     );
 
-  /** @param {Snippet} s @param {Document} now */
-  function body(s, now) {
+  /** @param {Snippet} s */
+  function body(s) {
     if (showsPoint() && s.content === noText) return h("p.quiet", null, "The payload has no text.");
-    if (source || !mayBeMarkdown(now.metadata)) return h("p.text", { dir: "auto" }, s.content);
+    if (!rendersMarkdown()) return h("p.text", { dir: "auto" }, s.content);
     return h("div.markdown", null, rendered(s));
   }
 

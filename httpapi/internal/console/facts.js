@@ -43,14 +43,9 @@ export const hasLink = ({ metadata }) => Boolean(metadata?._snipdb_replaced_by);
 /** Whether an id is a UUID or the number of a point, which tell a reader nothing. @param {string} id */
 export const isGenerated = (id) => /^([\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}|#\d{20})$/i.test(id);
 
-/** The beginning of a text, in one line and without Markdown's marks of headings and bold text. @param {string} text */
+/** The beginning of a text, in one line. @param {string} text */
 export function headline(text) {
-  const plain = text
-    .slice(0, textBytes)
-    .replace(/^#{1,6} +(\S.*)\n\s*(?=\S)/gm, "$1 · ")
-    .replace(/^#{1,6} +/gm, "")
-    .replace(/(?<!\S)\*\*(\S[^*]*)\*\*/g, "$1");
-  const characters = [...plain.trim().replace(/\s+/g, " ")];
+  const characters = [...text.slice(0, textBytes).trim().replace(/\s+/g, " ")];
   return characters.slice(0, headlineCharacters).join("") + (characters.length > headlineCharacters ? " …" : "");
 }
 

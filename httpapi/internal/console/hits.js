@@ -5,7 +5,7 @@ import { h } from "./draw.js";
 import { metadataField, ownerField } from "./filter.js";
 import { headline, isGenerated, linkFields, tagsOf } from "./facts.js";
 import { ago, ahead, moment, nameClass, ownerName } from "./format.js";
-import { inline, markdown, mayBeMarkdown } from "./markdown.js";
+import { formatOf, inline, isMarkdown, markdown } from "./markdown.js";
 import { isObject } from "./metadata.js";
 import { noText, payload, pointName } from "./points.js";
 import { explanation, relevance } from "./scores.js";
@@ -95,8 +95,8 @@ function wordSplitter(hit) {
  * @param {Hit} hit
  */
 function read({ content, metadata }) {
-  const [first = "", path = ""] = /^#{1,6} +(\S.*)\n\n(?=[^])/.exec(content) ?? [];
-  const format = metadata?._snipdb_format ?? metadata?.format;
+  const format = formatOf(metadata);
+  const [first = "", path = ""] = (format !== undefined && /^#{1,6} +(\S.*)\n\n(?=[^])/.exec(content)) || [];
   const page = format === "pdf" ? /^Page (\d+)$/.exec(path)?.[1] : undefined;
   return { page, headings: path && !page ? path.split(" > ") : [], text: content.slice(first.length) };
 }
@@ -164,8 +164,8 @@ function passage(hit, text, split) {
     return codePassage(joined, split, joined === code ? hit.line : undefined);
   }
   // One block of a very long snippet may be longer than the page.
-  const isMarkdown = mayBeMarkdown(hit.metadata) && text.length <= 8 * rendered && markup.test(text);
-  return isMarkdown ? markdownPassage(text, split) : plainPassage(text, split);
+  const isRendered = isMarkdown(hit.metadata) && text.length <= 8 * rendered && markup.test(text);
+  return isRendered ? markdownPassage(text, split) : plainPassage(text, split);
 }
 
 /** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
@@ -184,7 +184,7 @@ function place(hit, split) {
       null,
       where.length > 0 && h("bdi", null, where.join(", ")),
       where.length > 0 && path !== "" && " · ",
-      h("bdi", null, mayBeMarkdown(hit.metadata) ? inline(path, marking(split)) : marking(split)(path)),
+      h("bdi", null, isMarkdown(hit.metadata) ? inline(path, marking(split)) : marking(split)(path)),
     )
   );
 }
@@ -226,7 +226,7 @@ const isNameless = (hit) => !hit.title && isGenerated(hit.id);
 function nameOf(hit) {
   const text = hit.content.trim();
   if (!isNameless(hit)) return { name: hit.title || hit.id, isText: text === hit.title };
-  if (headline(text) === text && !markup.test(text)) return { name: text || hit.id, isText: true };
+  if (headline(text) === text && !isMarkdown(hit.metadata)) return { name: text || hit.id, isText: true };
   return { name: headline(read(hit).headings.join(" › ")), isText: false };
 }
 

@@ -27,11 +27,17 @@ const rule = /^ {0,3}([-*_])(?: *\1){2,} *$/;
 const quote = /^ {0,3}> ?/;
 const item = /^ {0,3}(?:[-*+]|(\d{1,9})[.)]) {1,4}(?=\S)/;
 
-/** Values of the metadata field "format" that the importer gives to texts which are not Markdown. */
-const plainFormats = new Set(["text", "code", "pdf", "mail"]);
+/** The formats of Markdown files, and of the files that the importer converts to Markdown. */
+const markdownFormats = new Set(["markdown", "html", "word", "powerpoint", "excel", "epub", "notebook", "table"]);
 
-/** Whether the snippets of a document may be Markdown. @param {Record<string, unknown> | undefined} metadata */
-export const mayBeMarkdown = (metadata) => !plainFormats.has(String(metadata?._snipdb_format ?? metadata?.format));
+/** @param {Record<string, unknown> | undefined} metadata */
+export const formatOf = (metadata) => metadata?._snipdb_format ?? metadata?.format;
+
+/**
+ * Whether a document says that it is Markdown. A guess would drop characters from texts such as __init__.py.
+ * @param {Record<string, unknown> | undefined} metadata
+ */
+export const isMarkdown = (metadata) => markdownFormats.has(String(formatOf(metadata)));
 
 /** Returns the top-level blocks of a text. @param {string} text @param {Show} [show] @returns {Block[]} */
 export function markdown(text, show = (plain) => plain) {

@@ -39,7 +39,7 @@ async function points(user) {
   await page.getByPlaceholder("Search by words").waitFor();
   const hits = await page.locator(".hits").innerText();
   for (const word of ["Refunds", "fiev", "Parcels", "Repairs"]) assert.equal(hits.split(word).length, 2, hits);
-  assert.doesNotMatch(hits, /#|\*\*/);
+  assert.match(hits, /# Refunds\s+They take \*\*fiev\*\* days/);
   assert.equal(await page.locator("a.hit").count(), 3);
   assert.match(hits, /Point 7/);
   await check(page, "the hits of points");

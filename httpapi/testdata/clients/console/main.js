@@ -342,6 +342,7 @@ await api("PUT", "notes/docs/marked", {
     '[x](javascript:alert(1)) [y](data:text/html,z) ![pixel](https://example.com/p.png) <img src="/p" onerror="alert(1)">',
     `${"> ".repeat(2000)}deep\n\n${"*a [".repeat(3000)}`,
   ],
+  metadata: { format: "markdown" },
 });
 await go(page, "#/notes/marked", "marked");
 const texts = (selector) => page.locator(`.markdown ${selector}`).allInnerTexts();

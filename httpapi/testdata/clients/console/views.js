@@ -312,9 +312,32 @@ async function changesWithoutTheUser() {
   await page.getByText("Soon gone.").waitFor({ state: "detached" });
 }
 
+/** A text loses no character unless its format says that it is Markdown, or the user asks for that. */
+async function plainTexts() {
+  const { page, go, button } = root;
+  const line = "Edit pkg/__init__.py, handlers[0](event), **/node_modules/** and C:\\temp\\*.txt";
+  const { id } = await asRoot("POST", "/v1/collections/plain/remember", { text: line });
+  await go("plain", "plain");
+  assert.equal(await page.locator("a.hit").innerText(), line);
+  await go("plain?q=edit", "plain");
+  assert.equal(await page.locator("a.hit").innerText(), line);
+  await go(`plain/${id}`, line);
+  assert.equal(await page.locator("section.snippet p").innerText(), line);
+
+  const script = `# a > b\n\nThe **script**\n${line}`;
+  await put("plain/docs/script", { content: [script] });
+  await go("plain?q=script", "plain");
+  assert.equal(await page.locator(".hits .text").innerText(), script.replace("\n\n", "\n"));
+  await go("plain/script", "script");
+  assert.equal(await page.locator("section.snippet p").innerText(), script);
+  await button("Render Markdown").click();
+  await page.locator(".markdown strong", { hasText: "script" }).waitFor();
+}
+
 async function phoneInTheDark() {
   const name = "support-tickets-of-2026";
-  await put(`${name}/docs/a`, { content: ["> A quoted [linked word](https://example.com) in **bold**."] });
+  const content = ["> A quoted [linked word](https://example.com) in **bold**."];
+  await put(`${name}/docs/a`, { content, metadata: { format: "markdown" } });
   const { page, go } = await signIn(rootToken, "", { viewport: { width: 360, height: 740 }, colorScheme: "dark" });
   assert.equal(await page.getByRole("link", { name }).evaluate((link) => link.getClientRects().length), 1);
   await go(`${name}?q=quoted+linked`, name);
@@ -338,7 +361,8 @@ async function phoneInTheDark() {
 }
 
 const scenarios = [
-  revocation, nextUser, wrongToken, offers, filters, explanations, points, phoneInTheDark, changesWithoutTheUser,
+  revocation, nextUser, wrongToken, offers, filters, explanations, points, plainTexts, phoneInTheDark,
+  changesWithoutTheUser,
 ];
 for (const scenario of scenarios) await scenario();
 assert.deepEqual(complaints, []);
