@@ -82,7 +82,7 @@ export function collectionPage(name, params, tools) {
    */
   let sent;
   /**
-   * The facts that `result` lacks, because only their former versions match.
+   * The facts that `result` lacks or ranks too low, because only their former versions match.
    * @type {import("./facts.js").Fact[]}
    */
   let successors = [];
@@ -520,7 +520,7 @@ export function collectionPage(name, params, tools) {
         h(
           "p.sub",
           { role: "status" },
-          hits.length === 0 && !hasLinks ? "Nothing found" : number,
+          hits.length > 0 ? number : hasLinks ? "Searched" : "Nothing found",
           ` in ${duration(response.took_ms / 1000)}`,
         ),
         h(

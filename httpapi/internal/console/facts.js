@@ -4,6 +4,7 @@
 
 import { at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { read } from "./reads.js";
+import { weakRelevance } from "./scores.js";
 
 /** @typedef {import("./api.js").Document} Document */
 /** @typedef {import("./api.js").Hit} Hit */
@@ -12,7 +13,7 @@ import { read } from "./reads.js";
  *   id: string, owner?: import("./api.js").Owner, title?: string, text: string, snippet_count: number,
  *   metadata: Record<string, unknown>, created_at: string, updated_at: string, replaced_by?: string,
  *   current_id?: string, expires_at?: string, verbatim?: boolean, returns_at?: string, matched_id?: string,
- *   will_return?: { id: string, text: string }[],
+ *   will_return?: { id: string, text: string }[], relevance?: number,
  * }} Fact
  */
 /** @typedef {Map<string, Fact>} Facts by documentKey */
@@ -81,7 +82,7 @@ export async function loadFacts(collection, documents, filter, signal) {
 }
 
 /**
- * Loads the current facts that a text search has missed, because only their former versions match.
+ * Loads the current facts that a text search has missed or ranked too low, because only their former versions match.
  * @param {string} collection @param {import("./api.js").SearchRequest} search @param {Hit[]} hits
  * @param {AbortSignal} signal @returns {Promise<Fact[]>}
  */
@@ -92,7 +93,11 @@ export async function loadSuccessors(collection, { text, filter, owners, min_rel
     const page = await read(at(collection, "docs") + query(former), { signal });
     if (page.items.length === 0 && !page.next_cursor) return [];
     const facts = await recall(collection, { text, filter, owners, min_relevance, now, limit }, signal);
-    return facts.filter((fact) => fact.matched_id && !hits.some((hit) => documentKey(hit) === documentKey(fact)));
+    return facts.filter((fact) => {
+      // A search by meaning finds every fact of a small collection, and every former version, however weakly.
+      const own = hits.find((hit) => documentKey(hit) === documentKey(fact));
+      return fact.matched_id && (!own || (fact.relevance ?? 0) > Math.max(own.relevance ?? 0, weakRelevance));
+    });
   } catch (error) {
     if (signal.aborted || !(error instanceof Failure)) throw error;
     return []; // the hits are worth showing all the same

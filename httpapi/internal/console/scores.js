@@ -5,7 +5,7 @@ import { h } from "./draw.js";
 /** @typedef {import("./api.js").Hit} Hit */
 
 /** Below this relevance, a hit is a weak match. */
-const weakRelevance = 0.5;
+export const weakRelevance = 0.5;
 
 /**
  * The button that shows a hit's relevance, which is the one number whose scale is the same for every query.

@@ -276,6 +276,7 @@ async function points() {
     await see(page, new RegExp(`A tower.Point ${id}.*{"caption":"A tower. It leans.","text_sha256"`));
     await page.getByRole("searchbox").fill("7");
     await page.locator(".named").getByRole("link", { name: "Point 7" }).waitFor();
+    assert.doesNotMatch(await page.locator("main").innerText(), /0 hits|Nothing found/);
     await page.getByRole("searchbox").fill(id.toUpperCase());
     await page.locator(".named").getByRole("link", { name: `Point ${id}` }).click();
     await shown(page, `Point ${id}`);
@@ -334,6 +335,21 @@ async function plainTexts() {
   await page.locator(".markdown strong", { hasText: "script" }).waitFor();
 }
 
+/** A successor that is only a weak hit by itself is named above the hits. With a model, every fact is such a hit. */
+async function successors() {
+  const { page, go } = root;
+  const remember = (text, more) => asRoot("POST", "/v1/collections/moves/remember", { text, ...more });
+  await put("moves", { embedder: "" });
+  const { id } = await remember("Ana lives in Berlin.");
+  await remember("Ana is travelling in Peru.", { replaces: [id], days: 3 });
+  for (const text of ["Ana has an office in Hamburg.", "Ana studied in Vienna."]) await remember(text);
+  for (const [words, notes] of [["Ana+Berlin", 1], ["Ana+Peru", 0], ["Ana+Vienna", 0]]) {
+    await go(`moves?q=${words}`, "moves");
+    await page.locator(".hits").getByText("travelling").waitFor();
+    assert.equal(await page.locator(".successor", { hasText: "Peru" }).count(), notes, words);
+  }
+}
+
 async function phoneInTheDark() {
   const name = "support-tickets-of-2026";
   const content = ["> A quoted [linked word](https://example.com) in **bold**."];
@@ -361,7 +377,7 @@ async function phoneInTheDark() {
 }
 
 const scenarios = [
-  revocation, nextUser, wrongToken, offers, filters, explanations, points, plainTexts, phoneInTheDark,
+  revocation, nextUser, wrongToken, offers, filters, explanations, points, plainTexts, successors, phoneInTheDark,
   changesWithoutTheUser,
 ];
 for (const scenario of scenarios) await scenario();
