@@ -177,6 +177,7 @@ export async function send(path, options = {}) {
     const response = await fetch(path, { method, headers, body, signal, cache: "no-store" });
     const text = await response.text();
     if (!response.ok) throw refusal(response, text, token);
+    if (options.key && response.status !== 204) parse(text); // a proxy's sign-in page confirms no write
     return { headers: response.headers, text, json: () => parse(text) };
   } catch (error) {
     if (error instanceof Failure || options.signal?.aborted) throw error;
@@ -214,8 +215,10 @@ function refusal(response, text, token) {
     access.token = "";
   }
   const detail = problem.detail ?? `The response was ${response.status} ${response.statusText}.`;
-  // The console chooses the consistency of its reads itself, so its user can't follow advice about that.
-  const forUser = detail.replace(/\s*[,.(][^,.(]*consistency=local[^,.]*/, "");
+  // The console chooses the consistency and the other parameters itself, so its user can't follow advice about them.
+  const forUser = detail
+    .replace(/\s*[,.(][^,.(]*consistency=local[^,.]*/, "")
+    .replace(/^this route has no parameter.*/, "the node runs an older release than this page. Upgrade the node");
   // A proxy that reports an error may have passed the request on.
   const outcome = !problem.code && response.status >= 500 ? "unknown" : problem.outcome;
   return new Failure(problem.code ?? "unknown", sentence(forUser), { ...problem, outcome, status: response.status });

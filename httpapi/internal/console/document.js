@@ -28,9 +28,9 @@ import { sendRead } from "./reads.js";
 
 /**
  * An edit of a snippet's text; `index` is -1 for a new snippet. `seen` has the snippets that the page showed when the
- * edit began, and `sawAll` says that the document had no others. `accepted` has the effects that the user has confirmed.
+ * edit began, and `count` is how many the document had. `accepted` has the effects that the user has confirmed.
  * @typedef {{
- *   index: number, text: string, revision: number, seen: Snippet[], sawAll: boolean, accepted?: string[],
+ *   index: number, text: string, revision: number, seen: Snippet[], count: number, accepted?: string[],
  * } & Attempt} TextEdit
  */
 /** @typedef {{ index?: undefined, before: Details, after: Details } & Attempt} DetailsEdit of title and metadata */
@@ -277,7 +277,8 @@ export function documentPage(collection, id, params, tools) {
    */
   function lostItsPlace(mine) {
     if (mine?.index === undefined || mine.index < 0 || mine.revision === doc?.revision) return false;
-    return !mine.sawAll || mine.seen.some((s) => snippets[s.index]?.content !== s.content);
+    // Among equal texts, a deletion may show only beyond the snippets that the page has read.
+    return (doc?.snippet_count ?? 0) < mine.count || mine.seen.some((s) => snippets[s.index]?.content !== s.content);
   }
 
   /**
@@ -288,9 +289,7 @@ export function documentPage(collection, id, params, tools) {
   async function store(mine, write) {
     write.options.key ??= newKey();
     try {
-      const reply = await send(write.path, write.options);
-      reply.json(); // a proxy's sign-in page is no confirmation
-      return reply;
+      return await send(write.path, write.options);
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       // If the cluster or a proxy turns a repetition away, that says nothing about the first request.
@@ -371,19 +370,19 @@ export function documentPage(collection, id, params, tools) {
     const content = withLineEndsOf(stored ?? "", mine.text);
     if (content !== stored && !(await isAccepted(mine, index, now))) return false;
     const others = snippets.filter((s) => s.index !== index);
-    const sawAll = !cursor;
     const sent = mine.text;
     /** @param {import("./api.js").Reply} reply */
     function resume(reply) {
       const place = index < 0 ? reply.json().snippet_count - 1 : index;
       const seen = [...others, { index: place, content, embedded: false }];
-      Object.assign(mine, { index: place, revision: revisionOf(reply), seen, sawAll });
+      const count = Math.max(now.snippet_count, place + 1);
+      Object.assign(mine, { index: place, revision: revisionOf(reply), seen, count });
       return mine.text === sent;
     }
     const append = { path: pathOf("snippets"), options: { method: "POST", json: { content: [content] } } };
     const options = { method: "PATCH", revision: now.revision, json: { content } };
     await store(mine, { ...(index < 0 ? append : { path: pathOf("snippets", index), options }), resume });
-    await load();
+    await load(index < 0 ? Infinity : undefined);
     return true;
   }
 
@@ -687,9 +686,9 @@ export function documentPage(collection, id, params, tools) {
   const fact = (name, value) => h("div", null, h("dt", null, name), h("dd", { dir: "auto" }, value));
 
   /** @param {number} index @param {Document} now */
-  function changeText(index, { revision }) {
+  function changeText(index, { revision, snippet_count: count }) {
     const text = snippets[index]?.content ?? "";
-    return begin({ index, text, revision, seen: snippets, sawAll: !cursor });
+    return begin({ index, text, revision, seen: snippets, count });
   }
 
   /** @param {Snippet} s @param {Document} now @param {TextEdit} [homeless] an edit that needs a place */

@@ -41,6 +41,9 @@ export const folderOf = (path) => path.slice(0, Math.max(path.indexOf("/"), 0));
 /** The console has none of the options that the node advises. @param {string} message */
 const forUser = (message) => sentence(message.replace(adviceOfOption, ". snipctl import has an option for this"));
 
+/** The report names a file above its message. @param {string} message @param {string} path */
+const withoutName = (message, path) => message.replace(` of the file "${path}"`, "").replace(`; ${path}: `, ": ");
+
 /** Only pages that came with TLS or from loopback can hash. Others send all files. @param {File} file */
 async function sha256(file) {
   if (!crypto.subtle || file.size > maxFileBytes) return undefined;
@@ -235,7 +238,7 @@ export class Upload {
       this.#failed.add(path);
       if (code === "source_conflict") this.conflicts.push({ path, text: message.replace(adviceOfOption, ".") });
       else if (field === "encoding") this.undecoded.push({ path, text: "It is not valid text." });
-      else this.leftOut.push({ path, text: forUser(message) });
+      else this.leftOut.push({ path, text: forUser(withoutName(message, path)) });
       return;
     }
     const { documents, failed, failures = [], stale = 0, deleted = 0 } = result;
@@ -266,15 +269,18 @@ export class Upload {
 async function agreesTo(trials, missing, isDoubtful) {
   /** @param {string} verb @param {string[] | undefined} ids */
   function effect(verb, ids) {
-    if (!ids) return false;
+    if (!ids?.length) return undefined;
     const what = `${verb} ${counted(ids.length, "document")}`;
     if (ids.length <= unfoldedIDs) return h("small", null, `${what}: ${ids.join(", ")}`);
     return h("details", null, h("summary", null, what), h("small", null, ids.join(", ")));
   }
   const rows = missing.map((path) => h("li", null, path, h("small", null, "It is missing. Its documents are deleted.")));
   for (const [path, trial] of trials) {
-    if (trial instanceof Failure || !(trial.would_replace || trial.would_delete)) continue;
-    rows.push(h("li", null, path, effect("Replaces", trial.would_replace), effect("Deletes", trial.would_delete)));
+    if (trial instanceof Failure) continue;
+    // A renamed file deletes the document of its old name, which is listed as missing already.
+    const deleted = trial.would_delete?.filter((id) => !missing.includes(id));
+    const [replaces, deletes] = [effect("Replaces", trial.would_replace), effect("Deletes", deleted)];
+    if (replaces || deletes) rows.push(h("li", null, path, replaces, deletes));
   }
   if (rows.length === 0) return true;
   const advice =

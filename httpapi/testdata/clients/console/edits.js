@@ -267,6 +267,25 @@ async function secondWriter(user) {
   assert.deepEqual(await stored(), ["ok", "Book?"]);
 }
 
+/** The page shows only the beginning of a long document, which must not get in the way of an edit. */
+async function longDocument({ page, go, button, saved, prefix }) {
+  const path = `/v1/collections/${prefix}-long/docs/book`;
+  await asRoot("PUT", `/v1/collections/${prefix}-long`, { embedder: "" });
+  await asRoot("PUT", path, { owner: ana, content: Array.from({ length: 101 }, (_, n) => `Part ${n}`) });
+  await go(`${prefix}-long/book`, "book");
+  await button("Edit snippet 1").click();
+  await page.getByLabel("Text of snippet 1").fill("Preface");
+  await asRoot("PATCH", path, { title: "Theirs" });
+  await button("Save").click();
+  await saved();
+  assert.equal((await asRoot("GET", `${path}/snippets/0`)).content, "Preface");
+
+  await button("Add a snippet").click();
+  await page.getByLabel("Text of the new snippet").fill("The end");
+  await button("Save").click();
+  await page.getByRole("region", { name: "Snippet 102" }).getByText("The end").waitFor();
+}
+
 /** An edit of title and metadata sends only the fields that the user has touched. */
 async function touchedFields({ page, go, button, prefix }) {
   const path = `/v1/collections/${prefix}-shared/docs/plan`;
@@ -299,13 +318,13 @@ async function touchedFields({ page, go, button, prefix }) {
 
 const lose = async (route) => (await route.fetch()) && route.abort();
 const drop = (route) => route.abort();
+const signInPage = (route) => route.fulfill({ contentType: "text/html", body: "<h1>Sign in</h1>" });
 
 /** A write is stored once, and with the user's last text, whatever has become of its first request. */
 async function lostResponses({ page, go, button, prefix }) {
   const path = `/v1/collections/${prefix}-shared/docs/lost`;
   const loseInProxy = async (route) => (await route.fetch()) && route.fulfill({ status: 502, body: "Bad Gateway" });
   const refuseInProxy = (route) => route.fulfill({ status: 404, body: "Not Found" });
-  const signInPage = (route) => route.fulfill({ contentType: "text/html", body: "<h1>Sign in</h1>" });
   const refuse = (route) =>
     route.fulfill({ status: 503, json: { code: "no_leader", detail: "no leader is known", outcome: "not_applied" } });
   const faults = [];
@@ -438,6 +457,27 @@ async function lostDeletion({ page, go, button, answer, prefix }) {
   assert.equal((await asRoot("GET", path)).snippets.length, 2);
 }
 
+/** A proxy's sign-in page confirms no deletion. */
+async function deletionsBehindAProxy({ page, api, go, button, answer, prefix }) {
+  const name = `${prefix}-proxied`;
+  await api("PUT", `/v1/collections/${name}/docs/note`, { content: "A note." });
+  await api("POST", `/v1/collections/${name}/remember`, { id: "fact", text: "A fact." });
+  await page.route(`**/${name}/**`, (route) =>
+    route.request().headers()["idempotency-key"] ? signInPage(route) : route.continue(),
+  );
+  for (const [id, start, verb] of [
+    ["note", "Delete snippet 1", "Delete"],
+    ["note", "Delete", "Delete"],
+    ["fact", "Forget", "Forget"],
+  ]) {
+    await go(`${name}/${id}`, id);
+    await button(start).click();
+    await answer(`${verb} this`, verb);
+    await see(page, "Is there a proxy that wants you to sign in?");
+  }
+  await page.unrouteAll();
+}
+
 async function forgetting({ page, api, go, button, answer, prefix }) {
   const name = `${prefix}-jobs`;
   const path = `/v1/collections/${name}`;
@@ -492,8 +532,8 @@ async function missingCollection({ page, go, prefix }) {
 }
 
 const scenarios = [
-  points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, touchedFields, lostResponses,
-  lostChoices, lostDeletion, forgetting, missingCollection,
+  points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, longDocument, touchedFields,
+  lostResponses, lostChoices, lostDeletion, deletionsBehindAProxy, forgetting, missingCollection,
 ];
 for (const [token, prefix] of [
   [rootToken, "root"],

@@ -113,6 +113,40 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
 }
 
 {
+  // The question names the deletion of a renamed file once.
+  collection = "moved";
+  await store("docs", { "a.md": "One.", "b.md": "Two." });
+  await choose("docs", { "a.md": "One.", "c.md": "Two." }, { sync: true });
+  await start();
+  await question.waitFor();
+  assert.deepEqual((await question.innerText()).match(/\w\.md/g), ["b.md"]);
+  await agree("It is missing");
+  await finish();
+  assert.deepEqual(await ids(), ["docs/a.md", "docs/c.md"]);
+}
+
+{
+  // The report names a file that a quota refuses once.
+  collection = "full";
+  await asRoot("PUT", "/v1/collections/full", { quota: { bytes: 500 } });
+  const row = { id: "docs/a.jsonl", content: "Too long. ".repeat(60), owner: { type: "user", id: "ana" } };
+  const report = await store("docs", { "a.jsonl": JSON.stringify(row) });
+  assert.match(report, /quota/);
+  assert.deepEqual(report.match(/a\.jsonl/g), ["a.jsonl"]);
+}
+
+{
+  // Behind a load balancer, a request may reach a node that doesn't know one of its parameters yet.
+  collection = "outdated";
+  await asRoot("PUT", "/v1/collections/outdated", {});
+  await page.route("**/files?*", (route) => route.continue({ url: `${route.request().url()}&of_tomorrow=1` }));
+  const report = await store("docs", { "a.md": "One." });
+  assert.match(report, /Upgrade the node/);
+  assert.doesNotMatch(report, /snipctl/);
+  await page.unrouteAll();
+}
+
+{
   // A stored file that is taken off the list isn't missing.
   collection = "unlisted";
   await store("docs", { "a.md": "One.", "b.md": "Two." });
