@@ -211,11 +211,15 @@ class SnipdbStore(BaseStore):
         if wanted not in (None, {}):
             conditions = _conditions("value", wanted)
             cut = is_cut({*compared_fields(conditions)})
+            if not op.query:
+                # Only a long item can be cut. If none would be on the page or before it, one request is enough.
+                docs = self._newest(where | {"$or": [conditions, cut]}, op)
+                if not any("long" in doc.metadata for doc in docs):
+                    return self._page(docs, op)
             self._refuse_cut_items(where | cut)
             where |= {"$and": [conditions], "$not": cut}  # such an item may be written meanwhile
         if not op.query:
-            docs = list(self._docs.list(where, order="-updated_at", limit=op.offset + op.limit))[op.offset :]
-            return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in docs]
+            return self._page(self._newest(where, op), op)
         where["hidden"] = {"$exists": False}
         query: dict[str, Any] = {"text": op.query} if vector is None else {"vector": vector}
         query["vectors"] = vector is not None and not self._cosine
@@ -226,6 +230,12 @@ class SnipdbStore(BaseStore):
             for hit in hits
             if (doc := found.get((hit.owner, hit.id)))
         ]
+
+    def _newest(self, where: dict[str, Any], op: SearchOp) -> list[snipdb.Document]:
+        return list(self._docs.list(where, order="-updated_at", limit=op.offset + op.limit))
+
+    def _page(self, newest: list[snipdb.Document], op: SearchOp) -> list[SearchItem]:
+        return [SearchItem(**self._fields_of(doc, refresh=op.refresh_ttl)) for doc in newest[op.offset :]]
 
     def _refuse_cut_items(self, where: dict[str, Any]) -> None:
         """Raise ValueError for an item that matches `where`, because a search's filter can't be tested on it.
