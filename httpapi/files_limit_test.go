@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"fmt"
+	"sort"
 	"strings"
 	"testing"
 
@@ -53,11 +54,13 @@ func TestAFolderThatIsTooLargeGetsTrueAdvice(t *testing.T) {
 
 func TestTheLargestTableThatANodeTakesCanBeUploadedAgain(t *testing.T) {
 	n := startNode(t, func(o *settings) { o.BodyMemory = 1 << 20 })
-	for rows := 4000; ; rows -= rows / 10 {
-		table := "text\n" + strings.Repeat("A row\n", rows)
-		if n.do(t, "POST", "/v1/collections/c/files?name=t.csv", table).status == 200 {
-			n.want(t, 200, nil, "POST", "/v1/collections/c/files?name=t.csv", strings.Replace(table, "A", "One", 1))
-			return
-		}
-	}
+	const path = "/v1/collections/c/files?name=t.csv"
+	table := func(rows int) string { return "text\n" + strings.Repeat("A\n", rows) }
+	const tooMany = 2000
+	n.want(t, 422, nil, "POST", path, table(tooMany))
+	rows := sort.Search(tooMany, func(rows int) bool {
+		return n.do(t, "POST", path+"&dry_run=true", table(rows+1)).status == 422
+	})
+	n.want(t, 200, nil, "POST", path, table(rows))
+	n.want(t, 200, nil, "POST", path, strings.Replace(table(rows), "A", "B", 1))
 }
