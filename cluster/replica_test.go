@@ -18,8 +18,27 @@ func TestAWaitEndsOnceRaftHasStopped(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()
 	for range 20 {
-		if err := n.replica.wait(ctx, n.replica.raft.Load().LeadershipTransfer()); !errors.Is(err, raft.ErrRaftShutdown) {
+		err := n.replica.wait(ctx, n.replica.raft.Load().LeadershipTransfer())
+		if !errors.Is(err, raft.ErrRaftShutdown) {
 			t.Fatalf("a transfer of a stopped Raft ends with %v", err)
 		}
+	}
+}
+
+// pendingFuture is like a future of Raft that is never completed.
+type pendingFuture struct{ ShutdownCh chan struct{} }
+
+func (f *pendingFuture) Error() error {
+	<-f.ShutdownCh
+	return raft.ErrRaftShutdown
+}
+
+func TestAWaitEndsWithItsContext(t *testing.T) {
+	r := &replica{stopped: make(chan struct{})}
+	defer close(r.stopped)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := r.wait(ctx, &pendingFuture{}); !errors.Is(err, context.Canceled) {
+		t.Errorf("the wait ends with %v", err)
 	}
 }
