@@ -35,6 +35,8 @@ type Batch struct {
 	readBytes, nextGrowth int
 	// isLarge is set once the batch has grown by keptBytes. Its buffers are then never reused.
 	isLarge bool
+	// droppedDocuments counts the documents of the collections that the batch deletes.
+	droppedDocuments int
 }
 
 // buffers are the contents of a batch, reused by later ones. The Batch itself is not
@@ -347,6 +349,7 @@ func (b *Batch) deleteRange(cf int, lo, hi []byte) {
 // their rows.
 func (b *Batch) writeRows(at uint64) {
 	b.rep = newRep(b.rep.b)
+	b.rep.deletions.DroppedDocuments = b.droppedDocuments
 	if b.isLarge {
 		b.rep.b = slices.Grow(b.rep.b, b.encodedBytes()) // growing by appends would leave several copies as garbage
 	}
@@ -525,6 +528,7 @@ func (b *Batch) DeleteCollection(c *snippet.Collection) error {
 		b.deleteRange(cfVectors, appendCollectionPrefix(nil, space), appendCollectionPrefix(nil, space+1))
 		b.dropSpace(space)
 	}
+	b.droppedDocuments += int(c.Documents)
 	b.deleteMapping(metaServing, c.ID)
 	b.indexed.Dropped = append(b.indexed.Dropped, c.ID)
 	b.indexed.changes(c.Name)

@@ -8,15 +8,26 @@ import (
 
 // This file flushes the memtables that have many range deletions, such as those of dropped collections. After each new
 // one, the next read sorts all range deletions of the memtable again. They take so few bytes that they never fill it.
+//
+// The deletion of a large collection counts as many. A backward scan that reaches the start of the next collection
+// steps over every deleted row that is still in the memtable, whatever the scan's bounds are.
 
-// manyRangeDeletions in a memtable are worth a flush.
-const manyRangeDeletions = 256
+const (
+	// manyRangeDeletions in a memtable are worth a flush.
+	manyRangeDeletions = 256
+	// documentsPerRange of a deleted collection count as one range deletion in the families that listings scan.
+	documentsPerRange = 4
+)
 
 // rangeCounts has a number of range deletions for each column family.
 type rangeCounts [rocks.FamilyCount]int
 
 // deletedRanges counts the range deletions of a batch.
-func (s *Suspects) deletedRanges(counts rangeCounts) {
+func (s *Suspects) deletedRanges(batch *Deletions) {
+	counts := batch.Ranges
+	for _, cf := range []int{rocks.Docs, rocks.Listing} {
+		counts[cf] += batch.DroppedDocuments / documentsPerRange
+	}
 	if counts == (rangeCounts{}) {
 		return
 	}

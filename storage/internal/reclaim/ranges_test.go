@@ -1,10 +1,12 @@
 package reclaim_test
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/snipdb/snipdb/storage"
 	"github.com/snipdb/snipdb/storage/internal/rocks"
+	"github.com/snipdb/snipdb/storage/snippet"
 )
 
 func TestManyRangeDeletionsLeaveTheMemtables(t *testing.T) {
@@ -30,4 +32,21 @@ func TestManyRangeDeletionsLeaveTheMemtables(t *testing.T) {
 	check("after many drops", true)
 	drop(1)
 	check("after one more drop", false)
+}
+
+func TestTheRowsOfALargeDroppedCollectionLeaveTheMemtable(t *testing.T) {
+	db := withoutRounds(t, t.TempDir())
+	var c *snippet.Collection
+	commit(t, db, func(b *storage.Batch) {
+		c = newCollection(t, b, "large")
+		for i := range 1024 {
+			c.Documents++
+			put(t, b, c, strconv.Itoa(i), owner(0), 1, 0)
+		}
+	})
+	commit(t, db, func(b *storage.Batch) { must(t, b.DeleteCollection(c)) })
+	must(t, db.CompactTombstones(t.Context()))
+	if entries := db.rocks.FamilyProperty(rocks.Listing, "num-entries-active-mem-table"); entries != 0 {
+		t.Errorf("the memtable of the listings has %d entries", entries)
+	}
 }

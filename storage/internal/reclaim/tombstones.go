@@ -57,7 +57,9 @@ type Suspects struct {
 type Deletions struct {
 	// Ranges counts the range deletions.
 	Ranges rangeCounts
-	sample []deletedKey
+	// DroppedDocuments counts the documents of the deleted collections.
+	DroppedDocuments int
+	sample           []deletedKey
 }
 
 type deletedKey struct {
@@ -76,7 +78,7 @@ func (d *Deletions) Add(cf int, key []byte) {
 // Deleted adds a batch's sample of deleted keys to the suspects. Call it only after the batch is written. Otherwise a
 // round could begin during a slow commit, find no tombstones yet, and forget the suspects.
 func (s *Suspects) Deleted(batch *Deletions) {
-	s.deletedRanges(batch.Ranges)
+	s.deletedRanges(batch)
 	if len(batch.sample) == 0 {
 		return
 	}
