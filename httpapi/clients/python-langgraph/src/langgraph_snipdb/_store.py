@@ -212,9 +212,9 @@ class SnipdbStore(BaseStore):
             conditions = _conditions("value", wanted)
             cut = is_cut({*compared_fields(conditions)})
             if not op.query:
-                # Only a long item can be cut. If none would be on the page or before it, one request is enough.
+                # If no cut item would be on the page or before it, one request is enough.
                 docs = self._newest(where | {"$or": [conditions, cut]}, op)
-                if not any("long" in doc.metadata for doc in docs):
+                if not any("long" in doc.metadata and doc.metadata.get("cut") != {} for doc in docs):
                     return self._page(docs, op)
             self._refuse_cut_items(where | cut)
             where |= {"$and": [conditions], "$not": cut}  # such an item may be written meanwhile
