@@ -59,8 +59,15 @@ func TestTheLargestTableThatANodeTakesCanBeUploadedAgain(t *testing.T) {
 	const tooMany = 2000
 	n.want(t, 422, nil, "POST", path, table(tooMany))
 	rows := sort.Search(tooMany, func(rows int) bool {
-		return n.do(t, "POST", path+"&dry_run=true", table(rows+1)).status == 422
+		status := n.do(t, "POST", path+"&dry_run=true", table(rows+1)).status
+		if status != 200 && status != 422 {
+			t.Fatalf("%d rows get the status %d", rows+1, status)
+		}
+		return status == 422
 	})
 	n.want(t, 200, nil, "POST", path, table(rows))
 	n.want(t, 200, nil, "POST", path, strings.Replace(table(rows), "A", "B", 1))
+	for _, prefix := range []string{"january/", "february/"} { // the files of other prefixes don't count
+		n.want(t, 200, nil, "POST", path+"&id_prefix="+prefix, table(rows/2))
+	}
 }

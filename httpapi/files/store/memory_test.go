@@ -19,13 +19,13 @@ type listedFiles struct {
 
 func nameOfFile(n int) string { return fmt.Sprintf("notes/%07d.csv", n) }
 
-func (c listedFiles) List(_ context.Context, _ []byte, _ snippet.Owner, use func(*Document)) error {
+func (c listedFiles) List(_ context.Context, _ []byte, _ snippet.Owner, keep func(*Document) bool) error {
 	source := Source{Name: "/home/ana/documents", Options: files.Options{InFolder: true}}
 	for n := range c.files * c.rows {
 		id := fmt.Sprint(nameOfFile(n/c.rows), ":", n%c.rows)
 		doc := files.NewDocument(id, snippet.Owner{}, "", nil, []string{id})
 		source.Mark(doc, nameOfFile(n/c.rows))
-		use(&Document{Key: id, Metadata: doc.First.Metadata, Revision: 1})
+		keep(&Document{Key: id, Metadata: doc.First.Metadata, Revision: 1})
 	}
 	return nil
 }

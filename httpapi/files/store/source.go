@@ -199,20 +199,21 @@ func (s *Source) list(ctx context.Context, only ...string) (map[string]*storedFi
 	var all []*stored
 	places := map[Place]*Place{}
 	moves := earlierMoves{}
-	err := s.Collection.List(ctx, s.filter(only), s.listedOwner(), func(doc *Document) {
+	err := s.Collection.List(ctx, s.filter(only), s.listedOwner(), func(doc *Document) bool {
 		d := newStored(doc)
 		if len(only) > 0 && s.isEarlierUpload(d, only[0]) {
 			d.isGuessed = s.Options.InFolder && s.Name != ""
 			d.Folder, d.File, d.Prefix = s.Name, only[0], s.Options.Prefix
 		}
 		if !moves.add(d) && !s.has(d) {
-			return
+			return false
 		}
 		if places[*d.Place] == nil {
 			places[*d.Place] = d.Place
 		}
 		d.Place = places[*d.Place]
 		all = append(all, d)
+		return true
 	})
 	byFile := map[string]*storedFile{}
 	for _, d := range all {

@@ -49,13 +49,16 @@ func (c *runCollection) Read(ctx context.Context, keys []string, withTexts bool,
 }
 
 // List implements store.Collection.
-func (c *runCollection) List(ctx context.Context, filter []byte, owner snippet.Owner, use func(*store.Document)) error {
+func (c *runCollection) List(
+	ctx context.Context, filter []byte, owner snippet.Owner, keep func(*store.Document) bool,
+) error {
 	if err := c.probe(ctx); err != nil || c.isEmpty {
 		return err
 	}
 	query := client.ListQuery{
 		Match: string(filter), Owner: files.OptionalOwner(owner).OrAny(), Limit: snippet.MaxPage, WithSavedAt: true,
 	}
+	use := func(doc *store.Document) { keep(doc) }
 	return c.list(ctx, query, func(doc *wire.Document) { c.pass(doc, use) })
 }
 
