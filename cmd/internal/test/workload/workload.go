@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -39,7 +40,9 @@ type Options struct {
 	// Patience is how long a client retries a write with an idempotency key. 0 means 12 s, which is longer
 	// than most faults.
 	Patience time.Duration
-	Mix      Mix // nil means Everything
+	// MaxAttempts limits how often each of the Clients sends a request. 0 means until the deadline.
+	MaxAttempts int
+	Mix         Mix // nil means Everything
 	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
 	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
@@ -137,7 +140,9 @@ func (w *Workload) newWorker(id int) *worker {
 	if w.o.Balancer != "" && id%balancedEvery == balancedEvery-1 {
 		one.client = one.newBalancedClient(w.nodes[0].Credentials())
 	} else {
-		one.client = w.newClient()
+		options := clientOptions(w.nodes[0].Credentials())
+		options.MaxAttempts = cmp.Or(w.o.MaxAttempts, options.MaxAttempts)
+		one.client = w.connect(proctest.URLs(w.nodes), options)
 	}
 	one.session = one.client.NewSession()
 	if w.o.Shards {
