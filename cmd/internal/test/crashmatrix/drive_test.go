@@ -22,9 +22,6 @@ type drive struct {
 	args  []string
 	// values are set on every node, from the start.
 	values string
-	// maxAttempts is as in workload.Options. It is 1 if the nodes keep so few idempotency keys that they may have
-	// forgotten one before its retry, which would then rightly be applied again.
-	maxAttempts int
 	// former is the number of the node that is killed while the cluster forms, from 1.
 	former int
 	// wipe empties the node's directory while it is down.
@@ -81,7 +78,7 @@ var (
 	followerSnapshots = drive{name: "follower-with-snapshots", nodes: 3, args: smallLog, kill: killFollower}
 	aloneSnapshots    = drive{name: "single-node-with-snapshots", nodes: 1, args: smallLog, kill: killLeader}
 	expiring          = drive{name: "follower-with-full-idempotency", nodes: 3, args: wholeLog,
-		values: string(failpoint.ExpireMaxRows) + "=set(200)", maxAttempts: 1, kill: killExpiring}
+		values: string(failpoint.ExpireMaxRows) + "=set(200)", kill: killExpiring}
 	leaderLogFiles = drive{name: "leader-with-log-files", nodes: 3, args: smallLog,
 		values: smallFiles, kill: killLeader}
 	followerLogFiles = drive{name: "follower-with-log-files", nodes: 3, args: smallLog,

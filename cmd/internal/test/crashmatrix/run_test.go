@@ -126,12 +126,11 @@ func (c *crash) begin() {
 		mix = workload.OnceHeavy
 	}
 	c.load = workload.New(c.t, c.Nodes, workload.Options{
-		Seed:        c.result.seed,
-		Patience:    3 * time.Second, // one node is dead for most of the row
-		MaxAttempts: c.result.drive.maxAttempts,
-		Mix:         mix,
-		Pictures:    c.dir,
-		Models:      c.result.drive.models,
+		Seed:     c.result.seed,
+		Patience: 3 * time.Second, // one node is dead for most of the row
+		Mix:      mix,
+		Pictures: c.dir,
+		Models:   c.result.drive.models,
 	})
 	c.load.Start()
 }

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -40,9 +39,7 @@ type Options struct {
 	// Patience is how long a client retries a write with an idempotency key. 0 means 12 s, which is longer
 	// than most faults.
 	Patience time.Duration
-	// MaxAttempts limits how often each of the Clients sends a request. 0 means until the deadline.
-	MaxAttempts int
-	Mix         Mix // nil means Everything
+	Mix      Mix // nil means Everything
 	// Shards means that the nodes belong to several shards; see shards.go.
 	Shards bool
 	// Owners adds writers of collections with many owners (tenants.go), and consumers of change feeds (consumers.go).
@@ -140,9 +137,7 @@ func (w *Workload) newWorker(id int) *worker {
 	if w.o.Balancer != "" && id%balancedEvery == balancedEvery-1 {
 		one.client = one.newBalancedClient(w.nodes[0].Credentials())
 	} else {
-		options := clientOptions(w.nodes[0].Credentials())
-		options.MaxAttempts = cmp.Or(w.o.MaxAttempts, options.MaxAttempts)
-		one.client = w.connect(proctest.URLs(w.nodes), options)
+		one.client = w.newClient()
 	}
 	one.session = one.client.NewSession()
 	if w.o.Shards {
