@@ -7,10 +7,14 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"syscall"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/cmd/internal/test/workload"
+	"github.com/snipdb/snipdb/httpapi/client"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
@@ -39,6 +43,8 @@ type drive struct {
 	mix workload.Mix
 	// models adds a collection whose model can be changed.
 	models bool
+	// prepare runs before the load starts. It may be nil.
+	prepare func(c *crash)
 	// kill brings a node to the point under load, and returns it when it is dead.
 	kill func(c *crash) *proctest.Node
 }
@@ -78,7 +84,7 @@ var (
 	followerSnapshots = drive{name: "follower-with-snapshots", nodes: 3, args: smallLog, kill: killFollower}
 	aloneSnapshots    = drive{name: "single-node-with-snapshots", nodes: 1, args: smallLog, kill: killLeader}
 	expiring          = drive{name: "follower-with-full-idempotency", nodes: 3, args: wholeLog,
-		values: string(failpoint.ExpireMaxRows) + "=set(200)", kill: killExpiring}
+		values: fmt.Sprintf("%s=set(%d)", failpoint.ExpireMaxRows, keptKeys), prepare: fillKeys, kill: killFollower}
 	leaderLogFiles = drive{name: "leader-with-log-files", nodes: 3, args: smallLog,
 		values: smallFiles, kill: killLeader}
 	followerLogFiles = drive{name: "follower-with-log-files", nodes: 3, args: smallLog,
@@ -171,10 +177,35 @@ func killInModelChange(c *crash, n *proctest.Node) *proctest.Node {
 	return c.fall(n, c.result.point)
 }
 
-// killExpiring waits until there are more idempotency rows than are kept.
-func killExpiring(c *crash) *proctest.Node {
-	c.load.WaitWrites(600)
-	return killFollower(c)
+// keptKeys is the number of idempotency keys that the nodes keep while a row tests their expiry. A client that retries
+// with an evicted key has its write applied twice, so the load must need longer for this many writes than a client
+// keeps retrying. At the load's full rate of 800 calls a second, it needs more than 12 s.
+const keptKeys = 10_000
+
+// fillKeys stores as many idempotency keys as the nodes keep. Each keyed write of the load then evicts one of these
+// keys, with which nobody retries.
+func fillKeys(c *crash) {
+	const concurrency = 64
+	c.Leader().Must(http.StatusCreated, http.MethodPut, "/v1/collections/filler", struct{}{}, nil)
+	var group errgroup.Group
+	group.SetLimit(concurrency)
+	for i := range keptKeys {
+		group.Go(func() error {
+			// A refusal is stored under its key as well, and leaves no document for the checkers to find.
+			key := client.IdempotencyKey(strconv.Itoa(i))
+			_, err := c.load.Admin.DeleteDocument(c.t.Context(), "filler", "missing", key)
+			if client.IsNotFound(err) {
+				return nil
+			}
+			return err
+		})
+	}
+	if err := group.Wait(); err != nil {
+		c.t.Fatal(err)
+	}
+	if stored := c.Leader().Metric(`snipdb_fsm_idempotency_stored_total{group="default"}`); stored < keptKeys {
+		c.t.Fatalf("the leader has stored %.0f idempotency keys, want %d", stored, keptKeys)
+	}
 }
 
 // killInElection kills the leader, so that the others vote and one of them dies.

@@ -132,6 +132,9 @@ func (c *crash) begin() {
 		Pictures: c.dir,
 		Models:   c.result.drive.models,
 	})
+	if prepare := c.result.drive.prepare; prepare != nil {
+		prepare(c)
+	}
 	c.load.Start()
 }
 
