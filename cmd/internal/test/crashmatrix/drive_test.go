@@ -84,7 +84,7 @@ var (
 	followerSnapshots = drive{name: "follower-with-snapshots", nodes: 3, args: smallLog, kill: killFollower}
 	aloneSnapshots    = drive{name: "single-node-with-snapshots", nodes: 1, args: smallLog, kill: killLeader}
 	expiring          = drive{name: "follower-with-full-idempotency", nodes: 3, args: wholeLog,
-		values: fmt.Sprintf("%s=set(%d)", failpoint.ExpireMaxRows, keptKeys), prepare: fillKeys, kill: killFollower}
+		values: fmt.Sprintf("%s=set(%d)", failpoint.ExpireMaxRows, keptKeys), prepare: fillKeys, kill: killExpiring}
 	leaderLogFiles = drive{name: "leader-with-log-files", nodes: 3, args: smallLog,
 		values: smallFiles, kill: killLeader}
 	followerLogFiles = drive{name: "follower-with-log-files", nodes: 3, args: smallLog,
@@ -177,16 +177,17 @@ func killInModelChange(c *crash, n *proctest.Node) *proctest.Node {
 	return c.fall(n, c.result.point)
 }
 
-// keptKeys is the number of idempotency keys that the nodes keep while a row tests their expiry. A client that retries
-// with an evicted key has its write applied twice, so the load must need longer for this many writes than a client
-// keeps retrying. At the load's full rate of 800 calls a second, it needs more than 12 s.
+// keptKeys is the number of idempotency keys that the nodes keep while a row tests their expiry. A retry with an
+// evicted key is applied twice, so this must be far more than the load writes before a retry succeeds.
 const keptKeys = 10_000
 
 // fillKeys stores as many idempotency keys as the nodes keep. Each keyed write of the load then evicts one of these
 // keys, with which nobody retries.
 func fillKeys(c *crash) {
 	const concurrency = 64
-	c.Leader().Must(http.StatusCreated, http.MethodPut, "/v1/collections/filler", struct{}{}, nil)
+	if _, _, err := c.load.Admin.PutCollection(c.t.Context(), "filler", wire.CollectionInput{}); err != nil {
+		c.t.Fatal(err)
+	}
 	var group errgroup.Group
 	group.SetLimit(concurrency)
 	for i := range keptKeys {
@@ -203,9 +204,18 @@ func fillKeys(c *crash) {
 	if err := group.Wait(); err != nil {
 		c.t.Fatal(err)
 	}
-	if stored := c.Leader().Metric(`snipdb_fsm_idempotency_stored_total{group="default"}`); stored < keptKeys {
-		c.t.Fatalf("the leader has stored %.0f idempotency keys, want %d", stored, keptKeys)
-	}
+	proctest.Eventually(c.t, "the leader has stored the keys", func() error {
+		if stored := c.Leader().Metric(`snipdb_fsm_idempotency_stored_total{group="default"}`); stored < keptKeys {
+			return fmt.Errorf("it has %.0f of %d", stored, keptKeys)
+		}
+		return nil
+	})
+}
+
+// killExpiring lets the load evict many keys before it kills a follower.
+func killExpiring(c *crash) *proctest.Node {
+	c.load.WaitWrites(600)
+	return killFollower(c)
 }
 
 // killInElection kills the leader, so that the others vote and one of them dies.
