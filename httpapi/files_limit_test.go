@@ -71,3 +71,32 @@ func TestTheLargestTableThatANodeTakesCanBeUploadedAgain(t *testing.T) {
 		n.want(t, 200, nil, "POST", path+"&id_prefix="+prefix, table(rows/2))
 	}
 }
+
+// snipctl, or a node with more memory, can store a table whose listing doesn't fit into this node's memory for uploads.
+func TestAnUploadDoesNotReplaceAFarLargerStoredTable(t *testing.T) {
+	const collection = "/v1/collections/c"
+	const upload = collection + "/files?name=t.csv"
+	const rows = 2000
+	roomy := startNode(t, nil)
+	roomy.want(t, 200, nil, "POST", upload, "text\n"+strings.Repeat("old\n", rows))
+	small := startNode(t, func(o *settings) { o.BodyMemory = 1 << 20 })
+	for cursor, more := "", true; more; {
+		var page wire.DocumentList
+		roomy.want(t, 200, &page, "GET", collection+"/docs?limit=100&cursor="+cursor, "")
+		var puts []string
+		for _, doc := range page.Items {
+			puts = append(puts,
+				fmt.Sprintf(`{"op":"put_doc","id":%q,"doc":{"metadata":%s,"content":"old"}}`, doc.ID, doc.Metadata))
+		}
+		small.want(t, 200, nil, "POST", collection+"/batch", `{"operations":[`+strings.Join(puts, ",")+`]}`)
+		cursor, more = page.NextCursor, page.NextCursor != ""
+	}
+
+	p := small.want(t, 422, nil, "POST", upload, "text\nnew\n").problem(t)
+	if !strings.HasSuffix(p.Detail, "use snipctl import") {
+		t.Errorf("the refusal has no advice: %s", p.Detail)
+	}
+	if count := small.documentCount(t); count != rows {
+		t.Errorf("the refused upload has left %d of %d rows", count, rows)
+	}
+}
