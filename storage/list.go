@@ -24,6 +24,11 @@ import (
 // In a listing by time, documents from different shards may have the same place (see endTimeKey). A page has all or
 // none of them, in any order, and may exceed the limit for that.
 func (v *View) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error) {
+	return retryWithIndex(func() (*snippet.ListPage, error) { return v.page(ctx, coll, q) })
+}
+
+// page is one attempt of Documents.
+func (v *View) page(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error) {
 	l, err := newListing(coll, q)
 	if err != nil {
 		return nil, err
@@ -34,8 +39,8 @@ func (v *View) Documents(ctx context.Context, coll uint32, q snippet.ListQuery) 
 	}
 	defer s.end()
 	v.listedFor.Store(&l.selector.Owners)
-	l.turn = turn{view: v, queue: v.db.searchPermits, owners: l.selector.Owners}
-	defer l.turn.release()
+	l.turn = v.newTurn(coll, l.selector.Owners)
+	defer l.turn.Release()
 	l.meter = snippet.MeterOf(ctx)
 	return l.page(ctx, s)
 }
@@ -84,7 +89,7 @@ type listing struct {
 	prefix   []byte // of the keys of the scanned rows
 	lo, hi   []byte
 	flags    int
-	turn     turn
+	turn     *turn
 	meter    snippet.Meter // is charged for the documents that are kept
 	// byField is set if the listing is ordered by a metadata field. Such a listing scans the rows in id order, and
 	// sorts the documents itself.
@@ -184,10 +189,10 @@ func (l *listing) page(ctx context.Context, s session) (*snippet.ListPage, error
 	if done, err := p.scan(ctx, s, indexable); done || err != nil {
 		return &p.page, err
 	}
-	if err := l.turn.acquire(ctx); err != nil {
+	if err := l.turn.Acquire(ctx); err != nil {
 		return nil, fmt.Errorf("storage: list documents: %w", err)
 	}
-	matches, err := s.matches(ctx, l.coll, l.selector)
+	matches, err := s.matches(ctx, l.turn, l.selector)
 	if err != nil {
 		return nil, fmt.Errorf("storage: list documents: %w", err)
 	}

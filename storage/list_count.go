@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -18,7 +19,9 @@ import (
 // documents would have to be read despite the index. The caller must then page through Documents, and count with
 // snippet.Count.Add.
 func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, groupBy string) (*snippet.Count, error) {
-	count, err := read(v, func(s session) (*snippet.Count, error) { return s.count(ctx, coll, &q, groupBy) })
+	count, err := read(v, func(s session) (*snippet.Count, error) {
+		return retryWithIndex(func() (*snippet.Count, error) { return s.count(ctx, coll, &q, groupBy) })
+	})
 	if err != nil {
 		return nil, fmt.Errorf("storage: count documents: %w", err)
 	}
@@ -27,26 +30,26 @@ func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, grou
 
 func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, groupBy string) (*snippet.Count, error) {
 	selector := q.Selector()
-	t := turn{view: s.v, queue: s.v.db.searchPermits, owners: selector.Owners}
-	defer t.release()
-	if err := t.acquire(ctx); err != nil {
+	t := s.v.newTurn(coll, selector.Owners)
+	defer t.Release()
+	if err := t.Acquire(ctx); err != nil {
 		return nil, err
 	}
 	filters := s.v.db.filters // nil if the database is read-only
 	if groupBy == "" && len(selector.Owners) > 0 && hasNoCondition(selector) && filters != nil && !filters.Has(coll) {
-		count, err := s.countOwned(ctx, coll, selector)
+		count, err := s.countOwned(ctx, t, selector)
 		if count == nil || count.Documents > manyDocuments {
 			filters.Snapshot(coll, s.v.position.Index) // starts a load, because the index would be much quicker
 		}
 		return count, err
 	}
-	m, err := s.matches(ctx, coll, selector)
+	m, err := s.matches(ctx, t, selector)
 	if err != nil {
 		return nil, err
 	}
 	ranksOwners := groupBy == snippet.GroupByOwner && q.Largest > 0 && len(selector.Owners) == 0
 	if m == nil && ranksOwners && hasNoCondition(selector) {
-		return s.countListedOwners(ctx, coll, q)
+		return s.countListedOwners(ctx, t, q)
 	}
 	if m == nil || m.Undecided() > fewDocuments {
 		return nil, nil
@@ -84,7 +87,8 @@ func hasNoCondition(s *snippet.Selector) bool {
 // countListedOwners counts all unexpired documents, and those of the largest owners. It reads only keys, and needs no
 // memory for each owner, because an owner's rows are adjacent. It returns nil if that takes half of ctx's time, so that
 // the caller can still give an inexact count.
-func (s session) countListedOwners(ctx context.Context, coll uint32, q *snippet.ListQuery) (*snippet.Count, error) {
+func (s session) countListedOwners(ctx context.Context, t *turn, q *snippet.ListQuery) (*snippet.Count, error) {
+	coll := t.coll
 	expired, err := s.expiredIDs(ctx, coll, q.NowMs)
 	if expired == nil || err != nil {
 		return nil, err
@@ -99,7 +103,7 @@ func (s session) countListedOwners(ctx context.Context, coll uint32, q *snippet.
 	var current snippet.Owner
 	owned := 0
 	prefix := appendListingPrefix(nil, coll, listOwnerID)
-	for key := range s.rows(scanning, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+	for key := range s.chargedKeys(scanning, t, cfListing, prefix, &err) {
 		owner, id, _ := snippet.CutOwner(key[len(prefix):])
 		if owner != current {
 			largest.Add(current, owned)
@@ -115,7 +119,7 @@ func (s session) countListedOwners(ctx context.Context, coll uint32, q *snippet.
 	documents := -len(expired)
 	if err == nil {
 		prefix = appendCollectionPrefix(nil, coll)
-		for range s.rows(scanning, cfDocs, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+		for range s.chargedKeys(scanning, t, cfDocs, prefix, &err) {
 			documents++
 		}
 	}
@@ -128,8 +132,8 @@ func (s session) countListedOwners(ctx context.Context, coll uint32, q *snippet.
 // countOwned counts the unexpired documents of some owners. It reads only the keys of the owners' listings: an owner's
 // listing is contiguous on disk, whereas its documents are scattered among other owners' documents. It returns nil if
 // the collection holds more than manyDocuments expired documents.
-func (s session) countOwned(ctx context.Context, coll uint32, selector *snippet.Selector) (*snippet.Count, error) {
-	expired, err := s.expiredIDs(ctx, coll, selector.NowMs)
+func (s session) countOwned(ctx context.Context, t *turn, selector *snippet.Selector) (*snippet.Count, error) {
+	expired, err := s.expiredIDs(ctx, t.coll, selector.NowMs)
 	if expired == nil || err != nil {
 		return nil, err
 	}
@@ -138,8 +142,8 @@ func (s session) countOwned(ctx context.Context, coll uint32, selector *snippet.
 		if slices.Contains(selector.Owners[:i], o) {
 			continue
 		}
-		prefix := snippet.AppendOwner(appendListingPrefix(nil, coll, listOwnerID), o)
-		for key := range s.rows(ctx, cfListing, prefix, prefixEnd(prefix), scanKeysOnly, &err) {
+		prefix := snippet.AppendOwner(appendListingPrefix(nil, t.coll, listOwnerID), o)
+		for key := range s.chargedKeys(ctx, t, cfListing, prefix, &err) {
 			if !expired[string(key[len(prefix):])] {
 				count.Documents++
 			}
@@ -149,6 +153,18 @@ func (s session) countOwned(ctx context.Context, coll uint32, selector *snippet.
 		}
 	}
 	return count, nil
+}
+
+// chargedKeys yields the keys with a prefix, as session.rows does, and charges each to a turn.
+func (s session) chargedKeys(ctx context.Context, t *turn, cf int, prefix []byte, failed *error) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for key := range s.rows(ctx, cf, prefix, prefixEnd(prefix), scanKeysOnly, failed) {
+			*failed = t.charge(ctx, 1)
+			if *failed != nil || !yield(key) {
+				return
+			}
+		}
+	}
 }
 
 // expiredIDs returns the keys of the documents that have expired by nowMs but are still stored. There are usually few,

@@ -65,10 +65,10 @@ func (l *listing) pageByField(ctx context.Context, s session) (_ *snippet.ListPa
 
 // offerPlaces passes the place of every matching document that may be on the page to first.offer.
 func (l *listing) offerPlaces(ctx context.Context, s session, first *firstPlaces) error {
-	if err := l.turn.acquire(ctx); err != nil {
+	if err := l.turn.Acquire(ctx); err != nil {
 		return err
 	}
-	matches, err := s.matches(ctx, l.coll, l.selector)
+	matches, err := s.matches(ctx, l.turn, l.selector)
 	if err != nil {
 		return err
 	}

@@ -2,13 +2,21 @@ package storage
 
 import (
 	"context"
+	"errors"
+	"math"
 
+	"github.com/snipdb/snipdb/storage/search/filterindex"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// Lists and counts wait for CPU time in the queue of searches (searchqueue.Ranking), and the snippets of a list in one
-// of their own (searchqueue.ListedSnippets). A permit is held only inside one call on a view, and such a call takes no
-// second one. So no request waits for a permit, a shard or its client while it holds one.
+// Lists, counts and the filters of searches wait for CPU time in the queue of searches (searchqueue.Ranking), and the
+// snippets of a list in one of their own (searchqueue.ListedSnippets). A permit is held only inside one call on a view,
+// and such a call takes no second one. So no request waits for a permit, a shard or its client while it holds one.
+//
+// A long scan queues again after each rowsPerTurn rows. While the collection's filter index is loaded, the scan yields
+// to that load each time, so a short scan never waits for the whole of a long one. Once the index has arrived, the scan
+// is given up, and the read starts again with the index.
 
 const (
 	// freeRows is how many documents and snippets the lists of a view may read without a permit. A lookup by id, or a
@@ -19,44 +27,73 @@ const (
 	rowsPerTurn = 1024
 )
 
-// turn is the place of one call on a view in the queue. It begins without a permit, and the caller must release it.
+// errIndexLoaded ends a scan that the filter index has made needless. It never leaves this package: see retryWithIndex.
+var errIndexLoaded = errors.New("storage: the filter index has been loaded")
+
+// retryWithIndex calls read again whenever it fails with errIndexLoaded.
+func retryWithIndex[T any](read func() (T, error)) (T, error) {
+	for {
+		if result, err := read(); !errors.Is(err, errIndexLoaded) {
+			return result, err
+		}
+	}
+}
+
+// turn is the place of one call on a view in the queues. It begins without a permit, and the caller must release it.
 type turn struct {
-	view  *View
-	queue SearchQueue // nil: nothing waits
-	// owners are those whose documents are read; none: the whole collection.
-	owners []snippet.Owner
-	holder string
-	held   bool
-	rows   int // read with the permit that is held
+	*searchqueue.Turn
+	view *View
+	rows int // read with the permit that is held
+
+	// filters has the filter index of the collection coll. It is nil if the call has no use for that index.
+	filters *filterindex.Indexes
+	coll    uint32
+	// missedIndex says that the call has asked for the filter index in vain, and scans instead.
+	missedIndex bool
+	// takesNewView says that the call starts again in a new view, so that any index will serve it. An index can't serve
+	// a view that is older than its load.
+	takesNewView bool
+}
+
+// newTurn returns the turn of a call that reads the documents of some owners in a collection.
+func (v *View) newTurn(coll uint32, owners []snippet.Owner) *turn {
+	place := &searchqueue.Turn{Permits: v.db.searchPermits, DuringLoads: v.db.scansDuringLoads, Owners: owners}
+	return &turn{Turn: place, view: v, filters: v.db.filters, coll: coll}
 }
 
 // charge must be called before rows are read. Once the view has read freeRows, it waits for a permit.
 func (t *turn) charge(ctx context.Context, rows int) error {
-	if t.view.listedRows.Add(int64(rows)) <= freeRows && !t.held {
+	listed := t.view.listedRows.Add(int64(rows))
+	if !t.Held() && listed <= freeRows {
 		return nil
 	}
-	if t.rows >= rowsPerTurn {
-		t.release()
-	}
-	t.rows += rows
-	return t.acquire(ctx)
-}
-
-// acquire waits for a permit, unless one is held. Work that grows with the collection begins with it.
-func (t *turn) acquire(ctx context.Context) (err error) {
-	if t.held || t.queue == nil {
+	if t.Held() && t.rows < rowsPerTurn {
+		t.rows += rows
 		return nil
 	}
-	t.holder, err = t.queue.Acquire(ctx, t.owners)
-	t.held = err == nil
-	return err
+	t.rows = rows
+	if listed > fewDocuments { // this includes the rows of earlier pages, because a count may list them all
+		return t.yield(ctx)
+	}
+	t.Release()
+	return t.Acquire(ctx)
 }
 
-// release gives the permit back, if one is held.
-func (t *turn) release() {
-	if t.held {
-		t.queue.Release(t.holder)
+// yield queues again, behind the load of the filter index if there is one. The error is errIndexLoaded or ctx's.
+func (t *turn) yield(ctx context.Context) error {
+	t.Release()
+	if t.filters != nil {
+		t.YieldTo(t.filters.Loading(t.coll))
 	}
-	t.held = false
-	t.rows = 0
+	if err := t.Acquire(ctx); err != nil {
+		return err
+	}
+	at := t.view.position.Index
+	if t.takesNewView {
+		at = math.MaxUint64
+	}
+	if t.missedIndex && t.filters.Serves(t.coll, at) {
+		return errIndexLoaded
+	}
+	return nil
 }

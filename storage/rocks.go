@@ -59,6 +59,8 @@ type Shared struct {
 	searchPermits SearchQueue
 	// snippetPermits is the queue of searchqueue.ListedSnippets, or nil likewise.
 	snippetPermits SearchQueue
+	// scansDuringLoads is the queue of searchqueue.ScansDuringLoads.
+	scansDuringLoads SearchQueue
 }
 
 // NewShared makes the shared parts from the options' memory budget.
@@ -67,7 +69,7 @@ func NewShared(o Options) (*Shared, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Shared{Shared: rocks.NewShared(r)}
+	s := &Shared{Shared: rocks.NewShared(r), scansDuringLoads: searchqueue.ScansDuringLoads.New(o.NewSearchQueue)}
 	if o.NewSearchQueue != nil {
 		s.searchPermits = searchqueue.Ranking.New(o.NewSearchQueue)
 		s.snippetPermits = searchqueue.ListedSnippets.New(o.NewSearchQueue)

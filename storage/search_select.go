@@ -27,15 +27,16 @@ const (
 	tinyOwnerDocuments = 64
 )
 
-// matches evaluates a selector with the filter index. It returns nil if there is none for this view.
-func (s session) matches(ctx context.Context, coll uint32, selector *snippet.Selector) (*filterindex.Matches, error) {
-	if s.v.db.filters == nil { // the database is read-only
+// matches evaluates a selector with the filter index of t's collection. It returns nil if there is none for this view.
+func (s session) matches(ctx context.Context, t *turn, selector *snippet.Selector) (*filterindex.Matches, error) {
+	if t.filters == nil { // the database is read-only
 		return nil, nil
 	}
-	if worth, err := s.worthAnIndex(ctx, coll, selector.Owners); !worth || err != nil {
+	if worth, err := s.worthAnIndex(ctx, t.coll, selector.Owners); !worth || err != nil {
 		return nil, err
 	}
-	index := s.v.db.filters.Snapshot(coll, s.v.position.Index)
+	index := t.filters.Snapshot(t.coll, s.v.position.Index)
+	t.missedIndex = index == nil
 	if index == nil {
 		return nil, nil
 	}
@@ -72,20 +73,20 @@ func (s session) decide(ctx context.Context, coll uint32, selector *snippet.Sele
 
 // selectSnippets implements search.View.Select.
 func (s session) selectSnippets(
-	ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool,
+	ctx context.Context, t *turn, selector *snippet.Selector, exhaustive bool,
 ) (*search.Selection, error) {
-	m, err := s.matches(ctx, coll, selector)
+	m, err := s.matches(ctx, t, selector)
 	if err != nil {
 		return nil, err
 	}
 	if m == nil {
-		return s.selectByReading(ctx, coll, selector, exhaustive)
+		return s.selectByReading(ctx, t, selector, exhaustive)
 	}
 	defer m.Close()
 	if m.Undecided() > fewDocuments && !exhaustive { // each undecided document would have to be read
 		return nil, nil
 	}
-	if err := s.decide(ctx, coll, selector, m); err != nil {
+	if err := s.decide(ctx, t.coll, selector, m); err != nil {
 		return nil, err
 	}
 	sorted, set := m.Snippets()
@@ -94,15 +95,21 @@ func (s session) selectSnippets(
 
 // selectByReading is selectSnippets without the filter index.
 func (s session) selectByReading(
-	ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool,
+	ctx context.Context, t *turn, selector *snippet.Selector, exhaustive bool,
 ) (*search.Selection, error) {
 	most := fewDocuments
 	if exhaustive {
 		most = manyDocuments
 	}
-	ids, err := s.candidateIDs(ctx, coll, selector, most)
+	ids, err := s.candidateIDs(ctx, t.coll, selector, most)
 	if err != nil {
 		return nil, err
+	}
+	if ids == nil || len(ids) > fewDocuments {
+		// Even if the search goes on with post-filtering, it does so only because the filter index is missing.
+		if err := t.yield(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if ids == nil {
 		// No stored index narrows the documents down, so all those of the collection or of the owners must be read.
@@ -110,20 +117,25 @@ func (s session) selectByReading(
 			return nil, nil
 		}
 		if len(selector.Owners) == 0 {
-			return s.selectByScan(ctx, coll, selector)
+			return s.selectByScan(ctx, t, selector)
 		}
-		if ids, err = s.ownedIDs(ctx, coll, selector.Owners, -1); err != nil {
+		if ids, err = s.ownedIDs(ctx, t.coll, selector.Owners, -1); err != nil {
 			return nil, err
 		}
 	}
 	found := &search.Selection{}
-	err = s.eachMatch(ctx, coll, selector, ids, func(d *snippet.Document) (err error) {
-		found.Documents++
-		found.Sorted, err = s.appendSnippetNumbers(ctx, found.Sorted, coll, d, 0, d.SnippetCount)
-		return err
-	})
-	if err != nil {
-		return nil, err
+	for some := range slices.Chunk(ids, rowsPerTurn) {
+		if err := t.charge(ctx, len(some)); err != nil {
+			return nil, err
+		}
+		err := s.eachMatch(ctx, t.coll, selector, some, func(d *snippet.Document) (err error) {
+			found.Documents++
+			found.Sorted, err = s.appendSnippetNumbers(ctx, found.Sorted, t.coll, d, 0, d.SnippetCount)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
 	}
 	slices.Sort(found.Sorted)
 	return found, nil
@@ -131,10 +143,13 @@ func (s session) selectByReading(
 
 // selectByScan reads all documents of a collection, and then all snippet numbers.
 func (s session) selectByScan(
-	ctx context.Context, coll uint32, selector *snippet.Selector,
+	ctx context.Context, t *turn, selector *snippet.Selector,
 ) (_ *search.Selection, err error) {
 	var ordinals []uint64
-	for d := range (filterView{s}).Documents(ctx, coll, &err) {
+	for d := range (filterView{s}).Documents(ctx, t.coll, &err) {
+		if err := t.charge(ctx, 1); err != nil {
+			return nil, err
+		}
 		ok, err := selector.Matches(ctx, d)
 		if err != nil {
 			return nil, err
@@ -151,7 +166,10 @@ func (s session) selectByScan(
 		return found, nil
 	}
 	slices.Sort(ordinals)
-	for ordinal, numbers := range (filterView{s}).SnippetNumbers(ctx, coll, &err) {
+	for ordinal, numbers := range (filterView{s}).SnippetNumbers(ctx, t.coll, &err) {
+		if err := t.charge(ctx, 1); err != nil {
+			return nil, err
+		}
 		if _, ok := slices.BinarySearch(ordinals, ordinal); ok {
 			found.Sorted = append(found.Sorted, numbers...)
 		}

@@ -190,8 +190,8 @@ func (v *View) Usage(ctx context.Context, c *snippet.Collection, q snippet.Usage
 		}
 		page := &snippet.UsagePage{}
 		rows := 0 // read for this page
-		t := turn{view: v, queue: v.db.searchPermits}
-		defer t.release()
+		t := v.newTurn(c.ID, nil)
+		defer t.Release()
 		addRows := func(n int) error {
 			rows += n
 			return t.charge(ctx, n)

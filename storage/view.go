@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/internal/rocks"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -293,8 +294,8 @@ func (v *View) Snippets(
 	}
 	// The snippets of a page are most of the work of a listing that has them.
 	if owners := v.listedFor.Load(); owners != nil {
-		t := turn{view: v, queue: v.db.snippetPermits, owners: *owners}
-		defer t.release()
+		t := turn{Turn: &searchqueue.Turn{Permits: v.db.snippetPermits, Owners: *owners}, view: v}
+		defer t.Release()
 		if err := t.charge(ctx, to-from); err != nil {
 			return nil, err
 		}

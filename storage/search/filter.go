@@ -56,14 +56,14 @@ func (x *searcher) resolve(exhaustive bool) error {
 	// Typos and speakers need the filter before the search ranks, so before it has a permit. Resolving it may take a
 	// scan of all documents, which must queue like any other heavy work. The search then queues a second time to rank:
 	// it can't keep this permit, because it may have to wait for a vocabulary in between.
-	if x.permit == nil || !x.permit.held {
-		if err := x.acquirePermit(); err != nil {
+	if !x.turn.Held() {
+		if err := x.turn.Acquire(x.ctx); err != nil {
 			return err
 		}
-		defer x.permit.release()
+		defer x.turn.Release()
 	}
 	var err error
-	x.selected, err = x.view.Select(x.ctx, x.coll.ID, x.selector(), exhaustive)
+	x.selected, err = x.view.Select(x.ctx, x.turn, x.coll.ID, x.selector(), exhaustive)
 	x.slowFilter = x.selected == nil
 	return err
 }
@@ -111,6 +111,10 @@ func (x *searcher) warning() (string, error) {
 	if x.q.Filter == nil {
 		return "", nil
 	}
+	if err := x.turn.Acquire(x.ctx); err != nil {
+		return "", err
+	}
+	defer x.turn.Release()
 	var checked []string
 	for _, field := range x.q.Filter.Fields() {
 		if len(checked) == maxWarnedFields || slices.Contains(checked, field.Name) {
@@ -118,7 +122,7 @@ func (x *searcher) warning() (string, error) {
 		}
 		checked = append(checked, field.Name)
 		hasField := &snippet.Selector{Owners: x.q.Owners, Filter: field.Exists}
-		found, err := x.view.Select(x.ctx, x.coll.ID, hasField, false)
+		found, err := x.view.Select(x.ctx, x.turn, x.coll.ID, hasField, false)
 		if err != nil {
 			return "", err
 		}

@@ -37,7 +37,7 @@ func (x *searcher) applyOperators() (err error) {
 // selectAll returns the snippets of the searched owners that the filter keeps, if there is one.
 func (x *searcher) selectAll() (*Selection, error) {
 	if x.filtered() || len(x.q.Owners) > 0 {
-		return x.view.Select(x.ctx, x.coll.ID, x.selector(), true)
+		return x.view.Select(x.ctx, x.turn, x.coll.ID, x.selector(), true)
 	}
 	// Select would load the filter index, which the collection may never need.
 	words := bitset.NewWords(int(x.coll.NextSnippet/64 + 1))

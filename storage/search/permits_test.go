@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/snipdb/snipdb/storage/search/rank"
+	"github.com/snipdb/snipdb/storage/search/searchqueue"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
@@ -29,7 +30,7 @@ func TestASearchWaitsForAPermitOfItsOwner(t *testing.T) {
 	cancel() // a search that has to wait fails
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}}
-		x := &searcher{sources: Sources{Permits: permits}, ctx: ctx, q: q, coll: &snippet.Collection{}}
+		x := &searcher{turn: Sources{Permits: permits}.newTurn(q.Owners), ctx: ctx, q: q, coll: &snippet.Collection{}}
 		if _, err := x.run(); !errors.Is(err, want) {
 			t.Errorf("the search of %s: %v, want %v", id, err, want)
 		}
@@ -46,7 +47,7 @@ func TestASearchWaitsForAPermitOfItsOwner(t *testing.T) {
 // selectsNothing is a view in which no document meets a filter.
 type selectsNothing struct{ View }
 
-func (selectsNothing) Select(context.Context, uint32, *snippet.Selector, bool) (*Selection, error) {
+func (selectsNothing) Select(context.Context, *searchqueue.Turn, uint32, *snippet.Selector, bool) (*Selection, error) {
 	return &Selection{}, nil
 }
 
@@ -57,9 +58,9 @@ func TestAScanForAFilterWaitsForAPermit(t *testing.T) {
 	cancel()
 	for id, want := range map[string]error{"busy": context.Canceled, "other": nil} {
 		q := &snippet.Search{Owners: []snippet.Owner{{Type: "user", ID: id}}, CreatedSince: new(int64(1))}
-		sources := Sources{Permits: permits}
+		turn := Sources{Permits: permits}.newTurn(q.Owners)
 		view := selectsNothing{}
-		x := &searcher{sources: sources, ctx: ctx, q: q, coll: &snippet.Collection{}, view: view}
+		x := &searcher{turn: turn, ctx: ctx, q: q, coll: &snippet.Collection{}, view: view}
 		if err := x.resolve(true); !errors.Is(err, want) {
 			t.Errorf("the scan of %s: %v, want %v", id, err, want)
 		}

@@ -93,10 +93,10 @@ func (p *ShardSearch) List(
 ) (*rank.Candidates, error) {
 	lists := &rank.Candidates{Exact: true}
 	err := p.step(ctx, func(x *searcher) error {
-		if err := x.acquirePermit(); err != nil {
+		if err := x.turn.Acquire(x.ctx); err != nil {
 			return err
 		}
-		defer x.permit.release()
+		defer x.turn.Release()
 		// The summed clues make each shard understand the same speakers and dates as the coordinator.
 		x.understand(all.Clues, all.Snippets)
 		return x.within(created, func(w *searcher) error {

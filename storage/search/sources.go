@@ -1,6 +1,7 @@
 package search
 
 import (
+	"cmp"
 	"context"
 	"iter"
 
@@ -18,6 +19,16 @@ type Sources struct {
 	// Permits is the queue in which searches wait before they rank. With nil, all searches of the process wait in one
 	// queue, in the order of their arrival.
 	Permits searchqueue.Queue
+	// ScansDuringLoads is the queue in which large scans also wait while an index is loaded.
+	ScansDuringLoads searchqueue.Queue
+}
+
+// defaultPermits is the queue that all searches of the process share if their Sources have no Permits.
+var defaultPermits = searchqueue.Ranking.New(nil)
+
+// newTurn returns the place in the queues of a search among some owners.
+func (s Sources) newTurn(owners []snippet.Owner) *searchqueue.Turn {
+	return &searchqueue.Turn{Permits: cmp.Or(s.Permits, defaultPermits), DuringLoads: s.ScansDuringLoads, Owners: owners}
 }
 
 // Database is what is searched.
@@ -61,8 +72,11 @@ type View interface {
 	// HasExpired reports whether a stored document has expired at a time.
 	HasExpired(ctx context.Context, coll uint32, nowMs int64) (bool, error)
 	// Select returns the snippets of the documents that a selector chooses. Unless exhaustive is set, it returns nil
-	// instead of reading more than a thousand documents or so.
-	Select(ctx context.Context, coll uint32, selector *snippet.Selector, exhaustive bool) (*Selection, error)
+	// instead of reading more than a thousand documents or so. The search holds turn. If the filter index is missing
+	// and the documents are many, Select queues again, and makes turn yield to the load of that index.
+	Select(
+		ctx context.Context, turn *searchqueue.Turn, coll uint32, selector *snippet.Selector, exhaustive bool,
+	) (*Selection, error)
 
 	Close()
 }

@@ -22,21 +22,31 @@ type Counter interface {
 func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.ListQuery, field string) (
 	count *snippet.Count, exact bool, err error,
 ) {
-	count, err = v.Count(ctx, coll.ID, q, field)
+	// The index may be loaded while the documents are listed, so it is asked again between pages. The pauses keep these
+	// attempts to a small share of the time, even if each is dear.
+	const pauseFactor = 8
+	var askAgain time.Time
+	askIndex := func() (*snippet.Count, error) {
+		began := time.Now()
+		defer func() { askAgain = time.Now().Add(pauseFactor * time.Since(began)) }()
+		return v.Count(ctx, coll.ID, q, field)
+	}
+	count, err = askIndex()
 	if err != nil || count != nil {
 		return count, true, err
 	}
 	count = &snippet.Count{Partition: q.Partition}
-	q.Partition = nil
-	q.Order = snippet.ByID
-	q.Limit = snippet.MaxPage
+	list := q
+	list.Partition = nil
+	list.Order = snippet.ByID
+	list.Limit = snippet.MaxPage
 	until := HalfTime(ctx)
 	rows := budget.RowsOf(ctx)
 	used := rows.Used()
 	defer rows.Rewind(used)
 	for time.Now().Before(until) {
 		rows.Rewind(used)
-		page, err := Documents(ctx, v, coll, q)
+		page, err := Documents(ctx, v, coll, list)
 		if err != nil {
 			return nil, false, err
 		}
@@ -49,7 +59,12 @@ func Count(ctx context.Context, v Counter, coll *snippet.Collection, q snippet.L
 		if page.NextCursor == "" {
 			return count, true, nil
 		}
-		q.Cursor = page.NextCursor
+		list.Cursor = page.NextCursor
+		if !time.Now().Before(askAgain) {
+			if indexed, err := askIndex(); err != nil || indexed != nil {
+				return indexed, true, err
+			}
+		}
 	}
 	return count, false, nil
 }

@@ -3,6 +3,7 @@ package filterindex
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 )
@@ -120,11 +121,24 @@ func (w *Indexes) Snapshot(coll uint32, at uint64) *Snapshot {
 }
 
 // Has reports whether the index of a collection is loaded. Unlike Snapshot, it starts no load.
-func (w *Indexes) Has(coll uint32) bool {
+func (w *Indexes) Has(coll uint32) bool { return w.Serves(coll, math.MaxUint64) }
+
+// Serves is Has for the view whose last commit has the index at.
+func (w *Indexes) Serves(coll uint32, at uint64) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := w.collections[coll]
-	return c != nil && c.current != nil
+	return c != nil && c.current != nil && c.current.since <= at
+}
+
+// Loading returns a context that ends with the load of a collection's index, or nil unless queries need that load.
+func (w *Indexes) Loading(coll uint32) context.Context {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if c := w.collections[coll]; c != nil && c.current == nil && c.load != nil {
+		return c.load.running
+	}
+	return nil
 }
 
 func (w *Indexes) use(coll uint32, at uint64) *index {
@@ -143,10 +157,14 @@ func (w *Indexes) use(coll uint32, at uint64) *index {
 	needsLoad := c.current == nil || c.wasteful()
 	if needsLoad && w.mayLoad(c, now) {
 		// A wasteful index keeps serving queries while its successor is loaded.
-		l := &load{coll: coll, of: c}
+		running, end := context.WithCancel(w.ctx)
+		l := &load{coll: coll, of: c, running: running}
 		c.load = l
 		c.shortfall = shortfall{}
-		w.loads.Go(func() { w.run(l) })
+		w.loads.Go(func() {
+			defer end()
+			w.run(l)
+		})
 	}
 	if c.current == nil || c.current.since > at {
 		w.misses++

@@ -44,6 +44,8 @@ const maxBacklogBytes = 256 << 20
 type load struct {
 	coll uint32
 	of   *collection
+	// running ends with the load, whether that has succeeded or not.
+	running context.Context
 	// started is set when it is the load's turn. Earlier commits are in its view.
 	started      bool
 	backlog      []postponedCommit

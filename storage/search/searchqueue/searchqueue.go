@@ -44,9 +44,8 @@ func (f FIFO) Release(string) { <-f }
 // owner's others. Expensive lists and counts take the same permits, because they compete for the same CPUs.
 var Ranking = Limits{Permits: 4 * runtime.GOMAXPROCS(0), Reserve: 2 * runtime.GOMAXPROCS(0)}
 
-// ScansDuringLoads bounds the large vector scans of a database while one of its collections is being loaded. It admits
-// up to one search for each CPU. Each scan and the load have one goroutine for each CPU, so the load keeps most of a
-// CPU. The reserve keeps one owner's slow searches from holding up all others.
+// ScansDuringLoads bounds the large scans of a process that yield to a load (see Turn). It leaves half of the CPUs to
+// the loads. The reserve keeps one owner's slow searches from holding up all others.
 var ScansDuringLoads = Limits{Permits: (runtime.GOMAXPROCS(0) + 1) / 2, Reserve: runtime.GOMAXPROCS(0) / 2}
 
 // ListedSnippets bounds the lists that read a document's snippets at once. A list queues for each document, for

@@ -77,7 +77,7 @@ type Options struct {
 	SpareBytes func() (int64, error)
 	// OutOfSpace reports whether a write of the database waits for disk space.
 	OutOfSpace func() bool
-	// NewQueue makes the queues of BeginDatabaseScan and Snapshot.Throttle. With nil, each is a searchqueue.FIFO.
+	// NewQueue makes the queue of BeginDatabaseScan. With nil, that is a searchqueue.FIFO.
 	NewQueue func(permits, reserve int) searchqueue.Queue
 	Log      *slog.Logger
 	// ApproximateFrom is the number of vectors from which a search may be approximate; 0 means

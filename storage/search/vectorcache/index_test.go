@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/search/vector"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -195,4 +196,12 @@ func TestSearchesStayApproximateWhileALargeCommitIsWritten(t *testing.T) {
 			t.Errorf("the search is exact: %v", err)
 		}
 	})
+}
+
+// slowDB is a database whose views take a minute to open.
+type slowDB struct{ *memoryDB }
+
+func (db slowDB) View() (View, error) {
+	<-time.After(time.Minute)
+	return db.memoryDB.View()
 }
