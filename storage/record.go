@@ -174,11 +174,19 @@ func (r *DocumentRecord) set(d *snippet.Document) {
 }
 
 func decodeDocument(id string, b []byte) (*snippet.Document, error) {
-	var r DocumentRecord
-	if err := unmarshalRecord("document", b, &r); err != nil {
+	d := &snippet.Document{}
+	if err := new(DocumentRecord).decode(d, id, b); err != nil {
 		return nil, err
 	}
-	d := &snippet.Document{
+	return d, nil
+}
+
+// decode is decodeDocument for a scan, which uses one record and one document for all its rows.
+func (r *DocumentRecord) decode(d *snippet.Document, id string, b []byte) error {
+	if err := unmarshalRecord("document", b, r); err != nil {
+		return err
+	}
+	*d = snippet.Document{
 		ID:              id,
 		Owner:           snippet.Owner{Type: r.OwnerType, ID: r.OwnerId},
 		Ordinal:         r.Ordinal,
@@ -201,9 +209,9 @@ func decodeDocument(id string, b []byte) (*snippet.Document, error) {
 	}
 	var err error
 	if d.SnippetsSum, err = snippet.ParseSum(r.SnippetsSum); err != nil {
-		return nil, fmt.Errorf("storage: decode document: %w: %v", ErrCorrupt, err)
+		return fmt.Errorf("storage: decode document: %w: %v", ErrCorrupt, err)
 	}
-	return d, nil
+	return nil
 }
 
 // SnippetMeta is a snippet without its text and its vector.

@@ -46,9 +46,9 @@ func (v filterView) Index() uint64 { return v.v.position.Index }
 func (v filterView) Documents(ctx context.Context, coll uint32, failed *error) iter.Seq[*snippet.Document] {
 	return func(yield func(*snippet.Document) bool) {
 		prefix := appendCollectionPrefix(nil, coll)
+		record, d := &DocumentRecord{}, &snippet.Document{}
 		for key, row := range v.rows(ctx, cfDocs, prefix, prefixEnd(prefix), scanPast, failed) {
-			d, err := decodeDocument(string(key[len(prefix):]), row)
-			if err != nil {
+			if err := record.decode(d, string(key[len(prefix):]), row); err != nil {
 				*failed = err
 				return
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -20,7 +21,7 @@ type Database interface {
 type View interface {
 	// Index is the index of the last commit in the view.
 	Index() uint64
-	// Documents yields the documents of a collection.
+	// Documents yields the documents of a collection. Each is valid until the next.
 	Documents(ctx context.Context, coll uint32, failed *error) iter.Seq[*snippet.Document]
 	// SnippetNumbers yields the ordinal of each document that has snippets, with their numbers in ascending order. The
 	// slice is valid until the next document.
@@ -117,6 +118,14 @@ func (w *Indexes) run(l *load) {
 	}
 }
 
+// ordinalRow is the row of the document with an ordinal.
+type ordinalRow struct {
+	ordinal uint64
+	row     uint32
+}
+
+func (r ordinalRow) compare(ordinal uint64) int { return cmp.Compare(r.ordinal, ordinal) }
+
 // read builds an index from a new view.
 func (w *Indexes) read(l *load) (*index, error) {
 	// The backlog starts before the view is opened, so that no commit falls between the two. replay skips the commits
@@ -130,12 +139,12 @@ func (w *Indexes) read(l *load) (*index, error) {
 	}
 	defer v.Close()
 	x := newIndex(v.Index())
-	rows := map[uint64]uint32{} // by ordinal
+	var rows []ordinalRow
 	// reserve takes the lock that commits need, so it is called only after each reserveBytes of growth.
 	const reserveBytes = 1 << 20
 	reserved := int64(0)
 	for d := range v.Documents(w.ctx, l.coll, &err) {
-		rows[d.Ordinal] = uint32(len(x.born))
+		rows = append(rows, ordinalRow{d.Ordinal, uint32(len(rows))})
 		x.appendRow(d, 0, x.since)
 		l.weight += weight(d)
 		if bytes := x.bytes(); bytes > reserved {
@@ -151,9 +160,11 @@ func (w *Indexes) read(l *load) (*index, error) {
 	if len(rows) == 0 {
 		return nil, errEmpty
 	}
+	// The ordinals mostly come in ascending order, so a binary search finds its rows in the CPU's cache, unlike a map.
+	slices.SortFunc(rows, func(a, b ordinalRow) int { return a.compare(b.ordinal) })
 	for ordinal, numbers := range v.SnippetNumbers(w.ctx, l.coll, &err) {
-		if row, ok := rows[ordinal]; ok {
-			x.snippets[row] = x.snippetsOf(numbers)
+		if i, ok := slices.BinarySearchFunc(rows, ordinal, ordinalRow.compare); ok {
+			x.snippets[rows[i].row] = x.snippetsOf(numbers)
 		}
 	}
 	x.chooseFrequent()
