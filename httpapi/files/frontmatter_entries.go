@@ -28,6 +28,7 @@ var (
 // the text.
 func (m *matter) readEntries() (f fields, staysText bool, err error) {
 	valid := matter{toml: m.toml}
+	var cause error
 	add := func(entry string) bool {
 		longer := matter{text: valid.text + entry, toml: m.toml}
 		found, err := longer.fields()
@@ -35,6 +36,7 @@ func (m *matter) readEntries() (f fields, staysText bool, err error) {
 			valid = longer
 			f = found
 		}
+		cause = err
 		return err == nil
 	}
 	mayBeProse := !m.toml && !lowerCaseKey.MatchString(m.text)
@@ -47,19 +49,27 @@ func (m *matter) readEntries() (f fields, staysText bool, err error) {
 		}
 		unread = entry
 		if !mayBeProse || anyKey.MatchString(entry) {
-			return nil, false, unreadEntry(entry)
+			return nil, false, unreadEntry(entry, cause)
 		}
 		hasSentence = hasSentence || isProse(entry, proseWords)
 	}
 	if unread != "" && len(f) > 0 && !hasSentence { // a word or two among entries are rather a flawed entry
-		return nil, false, unreadEntry(unread)
+		return nil, false, unreadEntry(unread, nil)
 	}
 	return f, unread != "", nil
 }
 
-func unreadEntry(entry string) error {
-	return fmt.Errorf("the entry %.60q of the front matter can't be read, or is too large; correct it, for example "+
-		"with a space after the colon, or quotation marks around the value", strings.TrimSpace(entry))
+// unreadEntry returns the error for an entry. cause is the parser's error, or nil.
+func unreadEntry(entry string, cause error) error {
+	advice := ", or is too large; correct it, for example with a space after the colon, or quotation marks around " +
+		"the value"
+	switch {
+	case cause != nil && strings.Contains(cause.Error(), "already defined"): // neither parser has a type for that error
+		advice = ", because it repeats a key; keep only one of the two"
+	case strings.Contains("\n"+strings.ReplaceAll(entry, " ", ""), "\n\t"):
+		advice = "; indent it with spaces instead of tabs"
+	}
+	return fmt.Errorf("the entry %.60q of the front matter can't be read%s", strings.TrimSpace(entry), advice)
 }
 
 // quoteBareTexts puts the values that bareText matches in quotes.

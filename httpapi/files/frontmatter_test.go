@@ -38,6 +38,21 @@ func TestAnUnreadableEntryRefusesItsFile(t *testing.T) {
 	}
 }
 
+func TestTheAdviceFitsTheFlawOfFrontMatter(t *testing.T) {
+	for matter, advice := range map[string]string{
+		"---\ntags:\n\t- a\n---":       "spaces instead of tabs",
+		"---\nacl:\n\tread: ana\n---":  "spaces instead of tabs",
+		"---\na: 1\na: 2\n---":         "repeats a key",
+		"---\na:\n  b: 1\n  b: 2\n---": "repeats a key",
+		"+++\na = 1\na = 2\n+++":       "repeats a key",
+		"---\na:1\n---":                "a space after the colon",
+	} {
+		if got := read(t, "f.md", matter+"\nText", Options{}); !strings.Contains(got, advice) {
+			t.Errorf("%q: got %s, want the advice %q", matter, got, advice)
+		}
+	}
+}
+
 func TestEmptyLinesMayPrecedeFrontMatter(t *testing.T) {
 	for _, matter := range []string{
 		"---\nowner: {type: user, id: ana}\n---",
