@@ -249,6 +249,61 @@ func TestADryRunNamesWhatItWouldChange(t *testing.T) {
 	}
 }
 
+func TestADryRunNamesTheEditsThatItWouldLose(t *testing.T) {
+	const docs = "/v1/collections/c/docs/"
+	const target = "/v1/collections/c/files?name=t.jsonl&source=s&in_folder=true&sync=true"
+	n := startNode(t, nil)
+	table := func(text string, ids ...string) (lines string) {
+		more := map[string]string{
+			"dated":   `,"created_at":"2020-03-03T12:00:00Z","expires_at":"2999-01-01T00:00:00Z"`,
+			"owned":   `,"owner":{"type":"user","id":"ana"}`,
+			"tagged":  `,"metadata":{"tags":["a"]}`,
+			"fielded": `,"metadata":{"b":1.50,"a":"<é>"}`,
+		}
+		for _, id := range ids {
+			lines += fmt.Sprintf(`{"id":%q,"content":"%s %s"%s}`+"\n", id, text, id, more[id])
+		}
+		return lines
+	}
+	all := []string{"corrected", "dated", "expiring", "fielded", "labelled", "owned", "plain", "retitled", "tagged"}
+	n.want(t, 200, nil, "POST", target, table("first", all...))
+	n.want(t, 200, nil, "POST", target, table("second", all...)) // an import's own write is no edit
+	n.want(t, 200, nil, "PATCH", docs+"corrected/snippets/0", `{"content":"mine"}`)
+	n.want(t, 200, nil, "PATCH", docs+"expiring", `{"expires_at":"2999-01-01T00:00:00Z"}`)
+	n.want(t, 200, nil, "PATCH", docs+"labelled", `{"metadata":{"approved":true}}`)
+	n.want(t, 200, nil, "PATCH", docs+"retitled", `{"title":"Mine"}`)
+	n.want(t, 200, nil, "PATCH", docs+"tagged", `{"metadata":{"tags":["a","mine"]}}`)
+
+	var edited wire.FileResult
+	n.want(t, 200, &edited, "POST", target+"&dry_run=true", table("third", append(all, "new")...))
+	if got := fmt.Sprint(edited.WouldAdd, edited.WouldLoseEdits); got != "[new] [corrected retitled tagged]" {
+		t.Errorf("a changed file would add, and lose the edits of: %s", got)
+	}
+	var missing wire.SyncResult
+	n.want(t, 200, &missing, "POST", "/v1/collections/c/sync?source=s&dry_run=true",
+		`{"files":[],"force":true,"delete":true}`)
+	want := fmt.Sprint(all, []string{"corrected", "expiring", "labelled", "retitled", "tagged"})
+	if got := fmt.Sprint(missing.WouldDelete, missing.WouldLoseEdits); got != want {
+		t.Errorf("a missing file would delete, and lose the edits of: %s; want %s", got, want)
+	}
+	n.want(t, 200, nil, "GET", docs+"plain", "")
+}
+
+func TestARefusedTableNamesTheParameterThatMendsIt(t *testing.T) {
+	n := startNode(t, nil)
+	for _, test := range []struct{ name, content, field string }{
+		{"a.csv", "text,due\nOne,03/05/2024\n", wire.ParamDates},
+		{"a.csv", "text,price\nOne,\"1,250\"\n", wire.ParamDecimals},
+		{"a.jsonl", `{"id":"a","n":1}`, wire.ParamTextFields},
+	} {
+		var problem wire.Problem
+		n.want(t, 422, &problem, "POST", "/v1/collections/c/files?name="+test.name, test.content)
+		if problem.Field != test.field {
+			t.Errorf("%q: the field is %q, want %q: %s", test.content, problem.Field, test.field, problem.Detail)
+		}
+	}
+}
+
 func TestATextOfAnotherEncodingNamesThatParameter(t *testing.T) {
 	const target = "/v1/collections/c/files?name="
 	const good, bad = "From a@b.c Mon Jan  1 00:00:00 2024\nSubject: Hi\n\nTea\n\n",

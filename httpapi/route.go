@@ -152,12 +152,12 @@ var (
 	// syncParams are those that the uploads of a folder have in common.
 	syncParams = []string{
 		wire.ParamSource, wire.ParamOwnerType, wire.ParamOwnerID, wire.ParamIDPrefix, wire.ParamEncoding,
-		wire.ParamMetadata, wire.ParamExpiresAt, wire.ParamDropAdded,
+		wire.ParamMetadata, wire.ParamExpiresAt, wire.ParamDropAdded, wire.ParamDryRun,
 	}
 	fileParams = append([]string{
 		wire.ParamName, wire.ParamWait, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
 		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs, wire.ParamVectorField,
-		wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamReplace, wire.ParamTakesOver, wire.ParamDryRun,
+		wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamReplace, wire.ParamTakesOver,
 	}, syncParams...)
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

@@ -315,7 +315,8 @@ func (c *columnFormat) date(cell string) (string, error) {
 		}
 	}
 	if parts != nil && len(parts[0]) == len(cell) {
-		return "", fmt.Errorf("%q is no date with the %s, as others are", cell, strings.Replace(c.dates, "-", " ", 1))
+		return "", fmt.Errorf("%q is no date with the %s, as others are; say --dates text to keep all as they are",
+			cell, strings.Replace(c.dates, "-", " ", 1))
 	}
 	return "", nil
 }

@@ -33,6 +33,10 @@ type FileResult struct {
 	WouldReplace []string `json:"would_replace,omitempty"`
 	// WouldDelete is the same for those that it would delete.
 	WouldDelete []string `json:"would_delete,omitempty"`
+	// WouldAdd is the same for the file's documents that aren't stored.
+	WouldAdd []string `json:"would_add,omitempty"`
+	// WouldLoseEdits has the replaced and deleted ones that would lose something which no import has written.
+	WouldLoseEdits []string `json:"would_lose_edits,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`
 	// VectorReport is about the vectors of the stored documents. Notes explain it.
@@ -52,7 +56,7 @@ type FileFailure struct {
 	ID     string `json:"id,omitempty"`
 	Code   Code   `json:"code"`
 	Detail string `json:"detail"`
-	// Field is as in a problem. It is "encoding" for a text that needs that parameter.
+	// Field is as in a problem. It names a parameter that may mend the failure, such as "encoding" or "dates".
 	Field string `json:"field,omitempty"`
 }
 
@@ -100,6 +104,10 @@ type SyncResult struct {
 	// Dropped is how many of them had added metadata or an added expiry. It is 0 without drop_added=true.
 	// Version 0.3 leaves it out, and deletes an emptied file only if Files lacks it.
 	Dropped int `json:"dropped"`
+	// WouldDelete has the ids of the documents that Delete would delete. It is there with dry_run=true.
+	WouldDelete []string `json:"would_delete,omitempty"`
+	// WouldLoseEdits has those of them with something that no import has written.
+	WouldLoseEdits []string `json:"would_lose_edits,omitempty"`
 	// HeldBack is how many documents of other missing files only Force deletes.
 	HeldBack int `json:"held_back"`
 	// Notes say why.

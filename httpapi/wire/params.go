@@ -51,7 +51,7 @@ const (
 	ParamDecimals       = "decimals"       // upload: the decimal mark of tables
 	ParamInFolder       = "in_folder"      // upload: skip the file if the import of a folder would
 	ParamAllIDs         = "all_ids"        // upload: list the ids of all stored documents
-	ParamDryRun         = "dry_run"        // upload: write nothing, and list what the file would replace and delete
+	ParamDryRun         = "dry_run"        // upload and sync: write nothing, and list what would change
 	ParamForceOwner     = "force_owner"    // upload: all documents get the request's owner, whatever the file says
 	ParamMetadata       = "metadata"       // upload: a JSON object whose fields every document gets
 	ParamExpiresAt      = "expires_at"     // upload: when the documents expire, RFC 3339

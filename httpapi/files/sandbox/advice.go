@@ -33,6 +33,15 @@ var forAPI = strings.NewReplacer(
 // tableFlag finds the flags for tables and records, which differ from file to file.
 var tableFlag = regexp.MustCompile(` --(text|title|id|vector|dates|decimals)\b`)
 
+// parameterIn returns the parameter for tables that a message of the importer advises, or "".
+func parameterIn(message string) string {
+	flags := tableFlag.FindAllString(message, -1) // the advice comes last, after any quoted text of the file
+	if flags == nil {
+		return ""
+	}
+	return strings.Trim(forAPI.Replace(flags[len(flags)-1]+" "), " =")
+}
+
 // advise rewrites a message of the importer with forAPI. The clients take the parameters for tables only for a single
 // file, so the message for a file of a folder also says how to pass them.
 func advise(message string, inFolder bool) string {

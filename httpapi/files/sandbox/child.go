@@ -115,6 +115,7 @@ func failure(err error) message {
 		return message{Shortage: errno}
 	}
 	last := message{Problem: forAPI.Replace(err.Error()), Limit: errors.Is(err, files.ErrResultTooLarge)}
+	last.Field = parameterIn(err.Error())
 	if errors.Is(err, files.ErrEncoding) {
 		last.Field = wire.ParamEncoding
 	}
@@ -131,7 +132,7 @@ func parse(j job, data []byte, send func(Item) error) (message, error) {
 	}
 	for _, f := range file.Failures {
 		failed := files.Document{Number: f.Number, First: wire.DocumentInput{ID: f.ID}, HasNoText: f.HasNoText}
-		item := Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder)}
+		item := Item{Document: failed, Problem: advise(f.Detail, j.Options.InFolder), Field: parameterIn(f.Detail)}
 		if f.NeedsEncoding {
 			item.Field = wire.ParamEncoding
 		}
