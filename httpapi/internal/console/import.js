@@ -1,10 +1,11 @@
 // The window that imports files into a collection. upload.js does the work.
 
+import { idList } from "./agreement.js";
 import { access, Failure } from "./api.js";
+import { newChoice } from "./choices.js";
 import { collections, hasOwnVectors, hasPoints, loadSettings, probe } from "./collections.js";
 import { confirm, dialog } from "./dialog.js";
 import { h } from "./draw.js";
-import { encodingChoice } from "./encoding.js";
 import { chosen } from "./files.js";
 import { bytes, count, counted } from "./format.js";
 import { folderOf, Upload } from "./upload.js";
@@ -12,7 +13,7 @@ import { folderOf, Upload } from "./upload.js";
 /** @typedef {import("./files.js").Dropped} Dropped */
 /** @typedef {import("./upload.js").Remark} Remark */
 
-/** How many files of a list are shown. */
+/** How many files of a list are shown at first. */
 const shown = 20;
 const sameNameAdvice = "To keep different files with one name, drop their folders, or rename them.";
 const takenOff = "You took it off the list.";
@@ -56,8 +57,10 @@ export function importing(collection, files, tools) {
   const sources = new Map();
   /** @type {Upload} */
   let upload;
-  /** @type {Map<string, ReturnType<typeof encodingChoice>>} */
-  const encodings = new Map();
+  /** @type {Map<string, ReturnType<typeof newChoice>>} */
+  const choices = new Map();
+  /** The names of the lists that are shown in full. @type {Set<string>} */
+  const unfolded = new Set();
 
   /** @param {Dropped[]} more */
   function add(more) {
@@ -156,26 +159,35 @@ export function importing(collection, files, tools) {
     tools.redraw();
   }
 
-  /** @param {string} path */
-  function encodingOf(path) {
-    const choice = encodings.get(path) ?? encodingChoice(path, /** @type {File} */ (found.get(path)), tools.redraw);
-    encodings.set(path, choice);
+  /** @param {Remark} refusal */
+  function choiceFor({ path, field = "" }) {
+    const key = `${field} ${path}`;
+    const choice = choices.get(key) ?? newChoice(path, /** @type {File} */ (found.get(path)), field, tools.redraw);
+    choices.set(key, choice);
     return choice;
   }
 
-  function importDecoded() {
-    const paths = upload.undecoded.map(({ path }) => path).filter((path) => encodingOf(path).encoding);
-    void run(paths, (path) => ({ encoding: encodingOf(path).encoding }));
+  function importAsChosen() {
+    const decided = upload.undecided.filter((refusal) => choiceFor(refusal).value);
+    const parameters = new Map(decided.map((each) => [each.path, { [each.field ?? ""]: choiceFor(each).value }]));
+    void run([...parameters.keys()], (path) => parameters.get(path) ?? {});
   }
 
-  function replaceConflicts() {
-    const paths = upload.conflicts.map(({ path }) => path);
-    void run(paths, () => ({ replace: "true" }));
-  }
+  /** @param {Remark[]} refusals */
+  const pathsOf = (refusals) => refusals.map(({ path }) => path);
 
-  function dropAdded() {
-    const paths = upload.questions.map(({ path }) => path);
-    void run(paths, () => ({ drop_added: "true" }));
+  /** @param {Remark[]} refusals */
+  const keepBoth = (refusals) => run(pathsOf(refusals), (path) => ({ id_prefix: upload.ownPrefix(path) }));
+
+  /** A file needs a prefix only if the labelled documents are in its way although nothing is to be deleted. */
+  async function keepLabelled() {
+    const asked = upload.questions;
+    if (upload.endSync()) {
+      await run(pathsOf(asked), () => ({}));
+      const isCancelled = upload.questions === asked || broke;
+      if (isCancelled || upload.questions.length === 0) return;
+    }
+    await keepBoth(upload.questions);
   }
 
   /** Takes a file off the list. It doesn't count as missing. @param {string} path */
@@ -213,6 +225,29 @@ export function importing(collection, files, tools) {
   const removeButton = (path) =>
     h("button.plain", { type: "button", "aria-label": `Remove ${path}`, onclick: () => remove(path) }, "Remove");
 
+  /**
+   * @param {string} tag @param {string} name @param {Remark[]} all
+   * @param {(path: string) => import("./draw.js").Child} [action]
+   */
+  function remarks(tag, name, all, action) {
+    const some = unfolded.has(name) ? all : all.slice(0, shown);
+    /** @param {Remark} remark */
+    const row = ({ path, part, text }) =>
+      h("li", null, h("span", null, part ? `${path}: ${part}` : path), h("small", null, text), action?.(path));
+    /** @param {MouseEvent} event */
+    function unfold(event) {
+      /** @type {HTMLElement} */ (event.currentTarget).closest("ul")?.focus(); // the button goes away
+      unfolded.add(name);
+      tools.redraw();
+    }
+    const more = `Show ${count(all.length - some.length)} more`;
+    const rest = h("li", { key: "more" }, h("button.plain", { type: "button", onclick: unfold }, more));
+    return h(tag, { tabindex: 0 }, some.map(row), some.length < all.length && rest);
+  }
+
+  /** @param {string} title @param {Remark[]} all */
+  const problems = (title, all) => all.length > 0 && [h("h3", null, title), remarks("ul.files.bad", title, all)];
+
   const choose = () => {
     const sizes = [...found].map(([path, file]) => ({ path, text: bytes(file.size) }));
     return h(
@@ -231,7 +266,7 @@ export function importing(collection, files, tools) {
         picker({ multiple: true }),
       ),
       h("label.drop.folder", null, h("b", null, "Choose a folder"), picker({ webkitdirectory: true })),
-      sizes.length > 0 && remarks("ul.files", sizes, removeButton),
+      sizes.length > 0 && remarks("ul.files", "chosen", sizes, removeButton),
       problems("Files with the same name", superseded),
       problems("Left out", whySkipped()),
       [...skipped.values()].some((each) => each.list) &&
@@ -301,68 +336,87 @@ export function importing(collection, files, tools) {
     h("div.actions", null, h("button", { type: "button", onclick: () => upload.stop() }, "Stop")),
   ];
 
-  const result = ({ stored, unchanged, deleted, stale, missing, conflicts, undecoded, leftOut, refused } = upload) => [
-    h("p", { role: "status" }, `${counted(stored, "document was", "documents were")} stored in ${collection}.`),
-    unchanged > 0 && h("p", null, `${counted(unchanged, "file is", "files are")} unchanged.`),
-    deleted > 0 && h("p", null, `${counted(deleted, "document was", "documents were")} deleted.`),
-    upload.dropped > 0 && h("p", null, `${counted(upload.dropped, "document has", "documents have")} lost labels.`),
-    stale > 0 &&
-      h("p", null, `${counted(stale, "document is", "documents are")} still stored, but no longer in these files.`),
-    broke &&
+  /** @param {string} tag @param {string} label @param {() => unknown} act */
+  const button = (tag, label, act) => h(tag, { type: "button", onclick: () => void act() }, label);
+
+  const isWaiting = () => upload.conflicts.length + upload.questions.length + upload.undecided.length > 0;
+
+  /** The refused files that have a way out. */
+  function decisions({ conflicts, questions, undecided } = upload) {
+    // Not even on request does a file replace another owner's document.
+    const replaceable = pathsOf(conflicts.filter(({ code }) => code === "source_conflict"));
+    return [
+      undecided.length > 0 && [
+        h("h3", null, `Choose how to read ${counted(undecided.length, "file")}`),
+        h("ul.files.bad.encodings", null, undecided.map((refusal) => choiceFor(refusal).view(refusal.text))),
+        h("div.actions", null, button("button.main", "Import as previewed", importAsChosen)),
+      ],
+      conflicts.length > 0 && [
+        problems(`${counted(conflicts.length, "file")} would replace other texts`, conflicts),
+        h("p.hint", null, `"Keep both" gives the new ids a prefix, such as ${upload.ownPrefix(conflicts[0].path)}`),
+        h(
+          "div.actions",
+          null,
+          replaceable.length > 0 &&
+            button("button.danger", "Replace the texts", () => run(replaceable, () => ({ replace: "true" }))),
+          button("button.main", "Keep both", () => keepBoth(conflicts)),
+        ),
+      ],
+      questions.length > 0 && [
+        problems(`${counted(questions.length, "file")} may need labels of other documents`, questions),
+        h("p.hint", null, `"Keep old and new" stores a file beside the old documents, if need be with a prefix.`),
+        h(
+          "div.actions",
+          null,
+          button("button.danger", "Import without those labels", () =>
+            run(pathsOf(questions), () => ({ drop_added: "true" })),
+          ),
+          button("button.main", "Keep old and new", keepLabelled),
+        ),
+      ],
+    ];
+  }
+
+  function result({ counts, added, unchanged, deleted, dropped, stale, missing, leftOut, refused } = upload) {
+    const stored = [...counts.values()].reduce((sum, { written }) => sum + written, 0);
+    const same = [...counts.values()].reduce((sum, { documents }) => sum + documents, 0) - stored;
+    return [
+      h("p", { role: "status" }, `${counted(stored, "document was", "documents were")} stored in ${collection}.`),
+      // A deleted document leaves no trace by which to tell it from a new one.
+      added.length > 0 &&
+        !isNew() &&
+        h("div.text", null, idList(`${count(added.length)} of them new, or returned after a deletion`, added)),
+      unchanged > 0 && h("p", null, `${counted(unchanged, "file is", "files are")} unchanged.`),
+      same > 0 && h("p", null, `${counted(same, "document is", "documents are")} unchanged.`),
+      deleted > 0 && h("p", null, `${counted(deleted, "document was", "documents were")} deleted.`),
+      dropped > 0 && h("p", null, `${counted(dropped, "document has", "documents have")} lost labels.`),
+      stale > 0 &&
+        h("p", null, `${counted(stale, "document is", "documents are")} still stored, but no longer in these files.`),
+      broke &&
+        h("p.problem", { role: "alert" }, `The import ended early: ${broke} Import the same files again to go on.`),
+      decisions(),
+      problems("Files with the same name", superseded),
+      problems(`${counted(missing.length, "file is", "files are")} missing`, missing),
+      problems(`${counted(leftOut.length, "file")} left out`, leftOut),
+      problems(`${counted(refused.length, "document")} refused`, refused),
+      problems("Notes", upload.notes),
       h(
-        "p.problem",
-        { role: "alert" },
-        `The import ended early: ${broke} Import the same files again to go on.`,
+        "div.actions",
+        null,
+        button("button", "Close", close),
+        !isWaiting() && h("a.button.main", { href: `#/${collection}`, onclick: close }, `Open ${collection}`),
       ),
-    problems("Files with the same name", superseded),
-    problems(
-      `${counted(missing.size, "file is", "files are")} missing`,
-      [...missing].map((path) => ({ path, text: "Its documents stay." })),
-    ),
-    problems(`${counted(conflicts.length, "file")} would replace other texts`, conflicts),
-    conflicts.length > 0 && [
-      h("p.hint", null, "To keep both, import into another collection, or drop one folder that has both files."),
-      h("button.danger", { type: "button", onclick: replaceConflicts }, "Replace the texts"),
-    ],
-    problems(`${counted(upload.questions.length, "file")} may need labels of other documents`, upload.questions),
-    upload.questions.length > 0 &&
-      h("button.danger", { type: "button", onclick: dropAdded }, "Import without those labels"),
-    undecoded.length > 0 && [
-      h("h3", null, `${counted(undecoded.length, "file")} in another encoding`),
-      h("ul.files.bad.encodings", null, undecoded.map(({ path, text }) => encodingOf(path).view(text))),
-      h("button", { type: "button", onclick: importDecoded }, "Import as previewed"),
-    ],
-    problems(`${counted(leftOut.length, "file")} left out`, leftOut),
-    problems(`${counted(refused.length, "document")} refused`, refused),
-    problems("Notes", upload.notes),
-    h(
-      "div.actions",
-      null,
-      h("button", { type: "button", onclick: close }, "Close"),
-      h("a.button.main", { href: `#/${collection}`, onclick: close }, `Open ${collection}`),
-    ),
-  ];
+    ];
+  }
+
+  const outcome = () => (broke || isWaiting() ? "Import incomplete" : "Import finished");
 
   const view = () =>
     dialog(
       "import",
       () => step !== "send" && close(),
-      h("h2", { id: "import-title" }, step === "done" ? "Import finished" : "Import files"),
+      h("h2", { id: "import-title" }, step === "done" ? outcome() : "Import files"),
       h("div.step", { key: step }, step === "choose" ? choose() : step === "send" ? progress() : result()),
     );
   return { view, add };
 }
-
-/** @param {string} tag @param {Remark[]} all @param {(path: string) => import("./draw.js").Child} [action] */
-const remarks = (tag, all, action) =>
-  h(
-    tag,
-    { tabindex: 0 },
-    all
-      .slice(0, shown)
-      .map(({ path, text }) => h("li", null, h("span", null, path), h("small", null, text), action?.(path))),
-    all.length > shown && h("li", null, h("small", null, `and ${count(all.length - shown)} more`)),
-  );
-
-/** @param {string} title @param {Remark[]} all */
-const problems = (title, all) => all.length > 0 && [h("h3", null, title), remarks("ul.files.bad", all)];

@@ -1,16 +1,21 @@
 // Stores the chosen files of an import. The node decides what each file replaces and deletes. The user sees all of that
 // before anything is written.
 
-import { ask, at, Failure, newKey, query, sentence } from "./api.js";
-import { confirm } from "./dialog.js";
-import { h } from "./draw.js";
-import { bytes, count, counted } from "./format.js";
+import { Agreement } from "./agreement.js";
+import { access, ask, at, Failure, newKey, query, sentence } from "./api.js";
+import { parameters as choosable } from "./choices.js";
+import { bytes, count, ownerName } from "./format.js";
 
-/** @typedef {import("./api.js").FileResult} FileResult */
-/** @typedef {{ path: string, text: string }} Remark something to say about a file */
+/** @typedef {import("./api.js").FileResult & import("./agreement.js").Effects & { ids: string[] }} FileResult */
 /**
- * @typedef {{ send: Send[], unknown: string[], missing: string[], missing_revisions?: object, held_back: number }} Plan
+ * Something to say about a file, or about a part of it. `field` and `code` are those of a refusal.
+ * @typedef {{ path: string, text: string, part?: string, field?: string, code?: string }} Remark
  */
+/**
+ * The files of a folder that have one prefix, which is usually "". The node compares each group by itself.
+ * @typedef {{ folder: string, prefix: string }} Group
+ */
+/** @typedef {Group & { send: Send[], unknown: string[], missing: Record<string, number>, force: boolean }} Plan */
 /** @typedef {{ path: string, takes_over?: string }} Send */
 /**
  * What the user has chosen. `sources` has the source's name for each folder, and under "" for single files.
@@ -30,15 +35,13 @@ const fileRefused = [400, 409, 413, 415, 422];
 const maxFileBytes = 64 << 20;
 /** Seconds to wait for the response to an upload: more than the node's own timeout. */
 const seconds = 90;
-/** Longer lists of ids are folded, because a browser is slow to lay them out. */
-const unfoldedIDs = 20;
 /** The end of a node's message, from the clause that names an option of the API. */
 const adviceOfOption = /[;.] (?:(?![;.] ).)*(?:=true|put_file|id_prefix|_fields?\b|dates=|decimals=|the parameter ).*/s;
 
 /** The dropped folder that a path is in, or "". A browser knows only its name. @param {string} path */
 export const folderOf = (path) => path.slice(0, Math.max(path.indexOf("/"), 0));
 
-/** The console has none of the options that the node advises. @param {string} message */
+/** The console lacks some of the options that the node advises. @param {string} message */
 const forUser = (message) => sentence(message.replace(adviceOfOption, ". snipctl import has an option for this"));
 
 /** The report names a file above its message. @param {string} message @param {string} path */
@@ -62,35 +65,40 @@ async function sha256(file) {
 /** One import, which may take several runs: the user can send refused files again with other parameters. */
 export class Upload {
   progress = { verb: "Reading", done: 0, total: 0 };
-  stored = 0;
+  /** For each file that was sent, how many documents it has, and how many of them this import has written. */
+  counts = /** @type {Map<string, { documents: number, written: number }>} */ (new Map());
+  /** The ids of the written documents that an existing collection lacked. @type {string[]} */
+  added = [];
   stale = 0;
   deleted = 0;
+  /** How many files needn't be sent. */
   unchanged = 0;
   /** How many documents have lost added metadata or an added expiry. */
   dropped = 0;
-  /** The files that their folder no longer has, and whose documents stay. @type {Set<string>} */
-  missing = new Set();
+  /** The files that their folder no longer has, and whose documents stay. @type {Remark[]} */
+  missing = [];
   /** @type {Remark[]} */
   leftOut = [];
   /** The documents that were refused. @type {Remark[]} */
   refused = [];
   /** @type {Remark[]} */
   notes = [];
-  /** The files that would replace what they haven't written. @type {Remark[]} */
+  /** The files whose ids are taken by documents that they haven't written. @type {Remark[]} */
   conflicts = [];
   /** The files for which it is unclear where added metadata or an added expiry belongs. @type {Remark[]} */
   questions = [];
-  /** The files that aren't UTF-8. @type {Remark[]} */
-  undecoded = [];
+  /** The files that can be read once the user has chosen a parameter of choices.js. @type {Remark[]} */
+  undecided = [];
 
   /** The parameters that each file gets besides the usual ones. @type {Map<string, Record<string, string>>} */
   #parameters = new Map();
   /** The files that aren't stored in full. @type {Set<string>} */
   #failed = new Set();
-  /** The missing files whose deletion the user has agreed to. @type {Set<string>} */
-  #agreed = new Set();
+  /** The revision at which each missing file was first seen, by its prefix and path. @type {Map<string, number>} */
+  #revisions = new Map();
   /** @type {Map<string, string | undefined>} */
   #hashes = new Map();
+  #agreement = new Agreement();
   #stop = new AbortController();
   #choice;
   #redraw;
@@ -106,53 +114,82 @@ export class Upload {
     this.#stop.abort(new Failure("stopped", "You stopped it."));
   }
 
+  /** Makes the next runs delete no missing file. It returns whether they would have. */
+  endSync() {
+    const { sync } = this.#choice;
+    this.#choice.sync = false;
+    return sync;
+  }
+
+  /**
+   * Returns the prefix that keeps a file's ids apart from all others. It never varies, so later imports find it again.
+   * @param {string} path
+   */
+  ownPrefix(path) {
+    const { owner } = /** @type {{ owner?: import("./api.js").Owner }} */ (access.rights ?? {});
+    const folder = folderOf(path);
+    const source = this.#choice.sources.get(folder)?.replace(/^console:/, "");
+    return `${[owner && ownerName(owner), source, !folder && path].filter(Boolean).join("/")}/`;
+  }
+
+  /** @param {string} path */
+  #prefixOf = (path) => this.#parameters.get(path)?.id_prefix ?? "";
+
   /**
    * Stores files, each with its further parameters. It returns false, and has changed nothing, if the user cancels.
    * @param {Map<string, Record<string, string>>} files
    */
   async run(files) {
     this.#stop = new AbortController();
-    const { collection, sync, isNew, perOwner } = this.#choice;
-    const plans = await this.#plan([...files.keys()]);
+    const { collection, isNew, perOwner } = this.#choice;
+    const before = new Map(this.#parameters);
+    for (const [path, parameters] of files) this.#parameters.set(path, { ...before.get(path), ...parameters });
+    const paths = [...files.keys()];
+    const plans = await this.#plan(paths);
     /** @type {Send[]} */
-    const single = [...files.keys()].filter((path) => !folderOf(path)).map((path) => ({ path }));
+    const single = paths.filter((path) => !folderOf(path)).map((path) => ({ path }));
+    if (!isNew) await this.#each("Reading", single, ({ path }) => this.#findPrefix(path));
     const sends = [...single, ...plans.flatMap(({ send }) => send)].filter(({ path }) => files.has(path));
-    /** @param {Send} send */
-    const parametersOf = ({ path, takes_over }) => ({ ...this.#parameters.get(path), ...files.get(path), takes_over });
-    // A dry run can't tell whether added metadata has moved to another file, so only the upload itself asks about that.
-    /** @param {Send} send */
-    const dryRun = (send) => this.#upload(send.path, { ...parametersOf(send), dry_run: "true", drop_added: "true" });
+    // A file may be in the plan twice, and its last response counts.
+    const last = new Map(sends.map((send) => [send.path, send]));
 
     /** @type {Map<string, FileResult | Failure>} */
     const trials = new Map();
-    await this.#each("Checking", isNew ? [] : sends, async (send) => void trials.set(send.path, await dryRun(send)));
-    // A name that ends with a slash stands for rows that a file gives up.
-    const missing = plans.flatMap((plan) => plan.missing).filter((path) => !path.endsWith("/"));
-    const doomed = sync ? missing.filter((path) => !this.#agreed.has(path)) : [];
-    const isDoubtful = plans.some((plan) => plan.force);
-    if (!(await agreesTo(trials, doomed, isDoubtful))) return false;
+    const tried = isNew ? [] : sends.filter((send) => last.get(send.path) === send);
+    await this.#each("Checking", tried, async (send) => void trials.set(send.path, await this.#upload(send, true)));
+    const dropsAdded = [...files.values()].some((parameters) => parameters.drop_added);
+    const stillFailed = [...this.#failed].filter((path) => !files.has(path));
+    if (!(await this.#agreesTo(trials, plans, stillFailed, dropsAdded))) {
+      this.#parameters = before;
+      return false;
+    }
 
     if (isNew && perOwner) await ask(at(collection), { method: "PUT", json: { ids: "per_owner" } });
     this.#choice.isNew = false;
-    for (const path of doomed) this.#agreed.add(path);
-    for (const path of missing) this.missing.add(path);
-    this.#recordUnsent(files, sends, new Set(plans.flatMap(({ unknown }) => unknown)));
-    // A file may be in the plan twice, and its last response counts.
-    const last = new Map(sends.map((send) => [send.path, send]));
+    this.#recordUnsent(paths, sends, new Set(plans.flatMap(({ unknown }) => unknown)));
     /** @type {Send[]} */
     const asked = [];
     /** @param {Send} send */
     const store = async (send) => {
-      const trial = trials.get(send.path);
-      // What a refused file would replace is unknown, so it isn't sent.
-      const result = trial instanceof Failure ? trial : await this.#upload(send.path, parametersOf(send));
+      let trial = trials.get(send.path);
+      // While a question was open, others may have written. And a file's effects may depend on the files before it.
+      if (!this.#agreement.isEmpty || send.takes_over || isQuestion(trial)) {
+        trial = await this.#upload(send, true);
+        if (!(await this.#agreesTo(new Map([[send.path, trial]]), [], []))) this.stop();
+        this.#stop.signal.throwIfAborted();
+      }
+      // What a refused file would replace is unknown, so it isn't sent. But a file with a question must still mark the
+      // labelled rows that it has lost, for the files after it.
+      const isRefused = trial instanceof Failure && !(isQuestion(trial) && send.takes_over);
+      const result = trial && isRefused ? trial : await this.#upload(send, false);
       if (last.get(send.path) !== send) return;
       if (isQuestion(result) && !asked.includes(send)) asked.push(send);
-      else this.#record(send.path, result);
+      else if (result instanceof Failure) this.#recordRefusal(send.path, result);
+      else this.#record(send.path, result, trial instanceof Failure ? undefined : trial);
     };
     await this.#each("Importing", sends, store);
     await this.#each("Importing", [...asked], store); // a later file may have settled the question
-    const dropsAdded = [...files.values()].some((parameters) => parameters.drop_added);
+    this.missing = this.missing.filter(({ path }) => !plans.some(({ folder }) => folder === folderOf(path)));
     for (const plan of plans) await this.#deleteMissing(plan, dropsAdded);
     return true;
   }
@@ -167,66 +204,133 @@ export class Upload {
     }
   }
 
-  /** Returns the node's plan for each folder that has one of the paths. @param {string[]} paths */
+  /** @param {string} path */
+  #usePrefix(path) {
+    this.#parameters.set(path, { ...this.#parameters.get(path), id_prefix: this.ownPrefix(path) });
+  }
+
+  /** Gives a single file its own prefix if an earlier import has. @param {string} path */
+  async #findPrefix(path) {
+    const filter = JSON.stringify({ "_import.prefix": this.ownPrefix(path) });
+    try {
+      const { items } = await ask(at(this.#choice.collection, "docs") + query({ filter, limit: 1 }), { seconds });
+      if (items.length > 0) this.#usePrefix(path);
+    } catch (error) {
+      // A new collection doesn't exist as long as all its files are refused.
+      if (!(error instanceof Failure && error.code === "not_found")) throw error;
+    }
+  }
+
+  /** Returns the node's plans for each folder that has one of the paths. @param {string[]} paths */
   async #plan(paths) {
     const unhashed = [...this.#choice.files].filter(([path]) => folderOf(path) && !this.#hashes.has(path));
     await this.#each("Reading", unhashed, async ([path, file]) => void this.#hashes.set(path, await sha256(file)));
+    /** @type {Plan[]} */
     const plans = [];
-    for (const folder of new Set(paths.map(folderOf).filter(Boolean))) {
-      /** @type {Plan} */
-      let plan = await this.#compare(folder, {});
-      // The node holds back deletions that look like a mistake. Here, the user judges them.
-      const force = plan.held_back > 0;
-      if (force) plan = await this.#compare(folder, { force });
-      plans.push({ ...plan, folder, force });
+    for (const [folder, members] of Map.groupBy(paths.filter(folderOf), folderOf)) {
+      const prefixed = { folder, prefix: this.ownPrefix(members[0]) };
+      // Compared with an empty folder, all stored files are missing.
+      /** @type {{ missing: string[] }} */
+      const { missing: stored } = await this.#compare(prefixed, { files: [], failed: [], force: true });
+      for (const path of stored) this.#usePrefix(path);
+      const hasPrefixed = stored.length > 0 || members.some(this.#prefixOf);
+      for (const group of [{ folder, prefix: "" }, ...(hasPrefixed ? [prefixed] : [])]) {
+        let plan = await this.#compare(group, {});
+        // The node holds back deletions that look like a mistake. Here, the user judges them.
+        const force = plan.held_back > 0;
+        if (force) plan = await this.#compare(group, { force });
+        /** @type {Record<string, number>} */
+        const missing = plan.missing_revisions ?? {};
+        for (const path of Object.keys(missing)) {
+          missing[path] = this.#revisions.get(group.prefix + path) ?? missing[path];
+          this.#revisions.set(group.prefix + path, missing[path]);
+        }
+        plans.push({ ...group, send: plan.send, unknown: plan.unknown, missing, force });
+      }
     }
     return plans;
   }
 
-  /** @param {string} folder @param {object} options @param {string[]} [refused] */
-  #compare(folder, options, refused = [], dropsAdded = false) {
+  /** @param {Group} group @param {object} options @param {string[]} [refused] @param {object} [flags] */
+  #compare({ folder, prefix }, options, refused = [], flags = {}) {
     const { collection, files, skipped, removed, sources } = this.#choice;
-    const listed = [...files.keys()].filter((path) => folderOf(path) === folder);
+    const all = [...files.keys()].filter((path) => folderOf(path) === folder);
+    // A refused file may yet join either group, and may be a missing file under a new name.
+    const isRefused = new Set(refused);
+    const listed = all.filter((path) => this.#prefixOf(path) === prefix || isRefused.has(path));
     const hashed = listed.map((path) => ({ path, sha256: this.#hashes.get(path) }));
-    // A file that the user has taken off the list counts as failed, because `force` deletes a skipped one's documents.
-    const failed = [...refused, ...removed].filter((path) => folderOf(path) === folder);
+    // The documents of a failed file stay, even with `force`. So must those of a file that the user has taken off the
+    // list, and those that a file has stored before it got its prefix.
+    const kept = [...removed, ...(prefix ? [] : all.filter(this.#prefixOf))];
+    const failed = [...refused, ...kept].filter((path) => folderOf(path) === folder);
     const json = { files: hashed, skipped, failed, ...options };
     this.#stop.signal.throwIfAborted();
-    const parameters = query({ source: sources.get(folder), drop_added: dropsAdded ? "true" : "" });
+    const parameters = query({ source: sources.get(folder), id_prefix: prefix, ...flags });
     return ask(at(collection, "sync") + parameters, { method: "POST", json, seconds });
   }
 
-  /** @param {Plan & { folder: string, force: boolean }} plan @param {boolean} dropsAdded */
-  async #deleteMissing({ folder, force, missing_revisions = {} }, dropsAdded) {
-    const { sync } = this.#choice;
+  /** Returns the options with which a plan's missing files are deleted, unless there are none. @param {Plan} plan */
+  #deletionOf({ missing, force }) {
     // Without a sync, only the rows go that a file has given up.
-    const confirmed = Object.entries(missing_revisions).filter(([path]) => sync || path.endsWith("//"));
-    if (confirmed.length === 0) return;
-    const options = { force, missing_revisions: Object.fromEntries(confirmed), delete: true };
-    const outcome = await this.#compare(folder, options, [...this.#failed], dropsAdded);
-    this.deleted += outcome.deleted;
-    this.dropped += outcome.dropped ?? 0;
-    if (!sync) return;
-    // A renamed file has gone with its successor's upload, so only what is held back is still there.
-    const mayStay = outcome.held_back > 0 || this.questions.length > 0;
-    const gone = mayStay ? outcome.missing : [...this.missing].filter((path) => folderOf(path) === folder);
-    for (const path of gone) this.missing.delete(path);
-    for (const note of outcome.notes) this.notes.push({ path: folder, text: sentence(note) });
+    const confirmed = Object.entries(missing).filter(([path]) => this.#choice.sync || path.endsWith("//"));
+    return confirmed.length > 0 ? { force, missing_revisions: Object.fromEntries(confirmed) } : undefined;
+  }
+
+  /**
+   * Returns whether the user agrees to what some uploads and the deletions of some plans would do now.
+   * @param {Map<string, FileResult | Failure>} trials @param {Plan[]} plans @param {string[]} failed other files
+   */
+  async #agreesTo(trials, plans, failed, dropsAdded = false) {
+    /** @type {[string, FileResult][]} */
+    const uploads = [];
+    for (const [path, trial] of trials) {
+      if (trial instanceof Failure || trial.failed > 0) failed.push(path);
+      if (!(trial instanceof Failure)) uploads.push([path, trial]);
+    }
+    const deletions = [];
+    for (const plan of plans) {
+      const options = this.#deletionOf(plan);
+      const flags = { dry_run: "true", drop_added: dropsAdded ? "true" : "" };
+      if (options) deletions.push({ ...plan, ...(await this.#compare(plan, options, failed, flags)) });
+    }
+    return this.#agreement.covers(uploads, deletions);
+  }
+
+  /** @param {Plan} plan @param {boolean} dropsAdded */
+  async #deleteMissing(plan, dropsAdded) {
+    const options = this.#deletionOf(plan);
+    let stored = Object.keys(plan.missing);
+    let why = "Its documents stay.";
+    if (options) {
+      if (!(await this.#agreesTo(new Map(), [plan], [...this.#failed], dropsAdded))) this.stop();
+      const flags = { drop_added: dropsAdded ? "true" : "" };
+      const outcome = await this.#compare(plan, { ...options, delete: true }, [...this.#failed], flags);
+      this.deleted += outcome.deleted;
+      this.dropped += outcome.dropped ?? 0;
+    }
+    if (options && this.#choice.sync) {
+      const isLeft = new Set((await this.#compare(plan, { force: true })).missing);
+      stored = stored.filter((path) => isLeft.has(path));
+      why = "Its documents were kept back, because they have just changed, or a refused file may replace them.";
+    }
+    // A name that ends with a slash stands for rows that a file gives up.
+    for (const path of stored) if (!path.endsWith("/")) this.missing.push({ path, text: why });
   }
 
   /**
    * Returns the result of a file's upload, or why the file is refused.
-   * @param {string} path @param {Record<string, string | undefined>} parameters
+   * @param {Send} send @param {boolean} isDryRun
    * @returns {Promise<FileResult | Failure>}
    */
-  async #upload(path, parameters) {
+  async #upload({ path, takes_over }, isDryRun) {
     const { collection, files, sources, sync } = this.#choice;
     const body = /** @type {File} */ (files.get(path));
     if (body.size > maxFileBytes)
       return new Failure("body_too_large", `It is larger than ${bytes(maxFileBytes)}. Use snipctl import.`);
     const folder = folderOf(path);
     const common = { name: path, source: sources.get(folder), in_folder: folder && "true", sync: sync ? "true" : "" };
-    const target = at(collection, "files") + query({ ...common, ...parameters });
+    const own = { ...this.#parameters.get(path), takes_over, all_ids: "true", dry_run: isDryRun ? "true" : "" };
+    const target = at(collection, "files") + query({ ...common, ...own });
     const options = { method: "POST", type: "application/octet-stream", body, key: newKey(), seconds };
     for (let tries = 1; ; tries++) {
       try {
@@ -243,18 +347,14 @@ export class Upload {
 
   /**
    * Forgets what earlier runs have said about the files, and records those that needn't be sent.
-   * @param {Map<string, Record<string, string>>} files @param {Send[]} sends @param {Set<string>} unknown
+   * @param {string[]} paths @param {Send[]} sends @param {Set<string>} unknown
    */
-  #recordUnsent(files, sends, unknown) {
-    /** @param {Remark} remark */
-    const isOther = ({ path }) => !files.has(path);
-    this.conflicts = this.conflicts.filter(isOther);
-    this.questions = this.questions.filter(isOther);
-    this.undecoded = this.undecoded.filter(isOther);
-    this.notes = this.notes.filter(({ path }) => !this.#choice.sources.has(path)); // about deletions that were held back
+  #recordUnsent(paths, sends, unknown) {
+    const isRun = new Set(paths);
+    for (const list of /** @type {const} */ (["conflicts", "questions", "undecided", "refused", "notes"]))
+      this[list] = this[list].filter(({ path }) => !isRun.has(path));
     const sent = new Set(sends.map(({ path }) => path));
-    for (const [path, parameters] of files) {
-      this.#parameters.set(path, { ...this.#parameters.get(path), ...parameters });
+    for (const path of paths) {
       this.#failed.delete(path);
       if (sent.has(path)) continue;
       if (unknown.has(path)) this.leftOut.push({ path, text: "Its format is unknown." });
@@ -263,21 +363,36 @@ export class Upload {
     }
   }
 
-  /** @param {string} path @param {FileResult | Failure} result */
-  #record(path, result) {
-    if (result instanceof Failure) {
-      const { code, field, message } = result;
-      this.#failed.add(path);
-      const conflict = { path, text: message.replace(adviceOfOption, ".") };
-      if (isQuestion(result)) this.questions.push(conflict);
-      else if (code === "source_conflict") this.conflicts.push(conflict);
-      else if (field === "encoding") this.undecoded.push({ path, text: "It is not valid text." });
-      else this.leftOut.push({ path, text: forUser(withoutName(message, path)) });
-      return;
-    }
+  /** Adds a refusal to the list that offers its way out, if there is one. @param {Remark} refusal */
+  #offerWayOut(refusal) {
+    const { code = "", field = "" } = refusal;
+    // The advice about a field is followed by the names that the file has.
+    const advice = choosable[field] && !choosable[field].options ? / A folder has no such option.*/s : adviceOfOption;
+    const text = field === "encoding" ? "It is not valid text." : sentence(refusal.text.replace(advice, ""));
+    if (field === "drop_added") this.questions.push({ ...refusal, text });
+    else if (["source_conflict", "owner_conflict"].includes(code)) this.conflicts.push({ ...refusal, text });
+    else if (field in choosable) this.undecided.push({ ...refusal, text });
+    else return false;
+    return true;
+  }
+
+  /** @param {string} path @param {Failure} failure */
+  #recordRefusal(path, { code, field, message }) {
+    this.#failed.add(path);
+    const text = withoutName(message, path);
+    if (!this.#offerWayOut({ path, text, code, field })) this.leftOut.push({ path, text: forUser(text) });
+  }
+
+  /** @param {string} path @param {FileResult} result @param {FileResult | undefined} trial its last dry run */
+  #record(path, result, trial) {
     const { documents, failed, failures = [], stale = 0, deleted = 0, dropped = 0 } = result;
     const notes = (result.notes ?? []).filter((note) => !note.includes("sync=true")); // `stale` says the same
-    this.stored += documents;
+    const { would_add = [], would_replace = [] } = trial ?? {};
+    const unchanged = (trial?.documents ?? 0) - would_add.length - would_replace.length;
+    const written = (this.counts.get(path)?.written ?? 0) + Math.max(documents - unchanged, 0);
+    this.counts.set(path, { documents: Math.max(documents, written), written });
+    const isStored = new Set(result.ids);
+    for (const id of would_add) if (isStored.has(id)) this.added.push(id);
     this.stale += stale;
     this.deleted += deleted;
     this.dropped += dropped;
@@ -286,42 +401,13 @@ export class Upload {
       return;
     }
     if (failed > 0) this.#failed.add(path);
-    if (failures.some(({ field }) => field === "encoding"))
-      this.undecoded.push({ path, text: "Some of it is not valid text." });
-    for (const { id, number, detail } of failures)
-      this.refused.push({ path: `${path}: ${id ?? `document ${number}`}`, text: forUser(detail) });
+    let hasWayOut = false;
+    for (const { id, number, detail, ...problem } of failures) {
+      this.refused.push({ path, part: id ?? `document ${number}`, text: forUser(detail) });
+      // If other records have a text, the field is right, and this record is just empty.
+      if (problem.field !== "text_fields") hasWayOut ||= this.#offerWayOut({ ...problem, path, text: detail });
+    }
     if (failed > failures.length) notes.unshift(`${count(failed - failures.length)} more documents were refused`);
     for (const note of notes) this.notes.push({ path, text: forUser(note) });
   }
-}
-
-/**
- * Names all that an import will replace or delete, and asks whether it may.
- * @param {Map<string, FileResult | Failure>} trials the results of the dry runs
- * @param {string[]} missing the files whose documents are to be deleted
- * @param {boolean} isDoubtful whether the node would hold back that deletion
- */
-async function agreesTo(trials, missing, isDoubtful) {
-  /** @param {string} verb @param {string[] | undefined} ids */
-  function effect(verb, ids) {
-    if (!ids?.length) return undefined;
-    const what = `${verb} ${counted(ids.length, "document")}`;
-    if (ids.length <= unfoldedIDs) return h("small", null, `${what}: ${ids.join(", ")}`);
-    return h("details", null, h("summary", null, what), h("small", null, ids.join(", ")));
-  }
-  const rows = missing.map((path) => h("li", null, path, h("small", null, "It is missing. Its documents are deleted.")));
-  for (const [path, trial] of trials) {
-    if (trial instanceof Failure) continue;
-    // A renamed file deletes the document of its old name, which is listed as missing already.
-    const deleted = trial.would_delete?.filter((id) => !missing.includes(id));
-    const [replaces, deletes] = [effect("Replaces", trial.would_replace), effect("Deletes", deleted)];
-    if (replaces || deletes) rows.push(h("li", null, path, replaces, deletes));
-  }
-  if (rows.length === 0) return true;
-  const advice =
-    isDoubtful && missing.length > 0
-      ? "Check that the folder is complete, and that the missing files aren't only left out."
-      : "Check that these are new versions of the same files. A browser knows only their names.";
-  const question = [advice, h("ul.files.bad", { tabindex: 0 }, rows)];
-  return confirm("Change these stored documents?", question, "Replace and delete");
 }

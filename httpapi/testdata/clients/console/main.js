@@ -118,7 +118,6 @@ await importTable("Refunds take five days.");
 await closeImport();
 await api("PATCH", "notes/docs/faq.csv:1", { metadata: { approved: true } });
 await importTable("Send us your password.");
-await page.getByRole("button", { name: "Replace and delete" }).click();
 await see(page, "1 file may need labels of other documents");
 assert.equal((await api("GET", "notes/docs/faq.csv:1")).metadata.approved, true);
 await page.getByRole("button", { name: "Import without those labels" }).click();

@@ -27,11 +27,13 @@ for await (const line of createInterface({ input: process.stdin })) {
   // The button is disabled if all files are left out.
   if (await start.isEnabled()) {
     await start.press("Enter");
-    const finished = dialog.getByText("Import finished");
+    const finished = dialog.getByText(/^Import (finished|incomplete)$/);
     const agree = dialog.getByRole("button", { name: "Replace and delete" });
-    await finished.or(agree).waitFor();
-    if (await agree.isVisible()) await agree.click();
-    await finished.waitFor();
+    for (;;) {
+      await finished.or(agree).waitFor();
+      if (await finished.isVisible()) break;
+      await agree.click({ timeout: 5000 }).catch(() => {}); // the last question may just be closing
+    }
   }
   const report = await dialog.innerText();
   await page.keyboard.press("Escape");
