@@ -7,6 +7,7 @@ import { h } from "./draw.js";
 
 /** @type {Question | undefined} */
 let question;
+let questions = 0;
 let redraw = () => {};
 
 /** @param {() => void} draw */
@@ -22,6 +23,7 @@ export function connect(draw) {
  * @returns {Promise<boolean>}
  */
 export function confirm(title, text, yes) {
+  questions++;
   return new Promise((resolve) => {
     question = {
       title,
@@ -44,7 +46,10 @@ export function dialog(name, close, ...children) {
     {
       key: name,
       "aria-labelledby": `${name}-title`,
-      made: (/** @type {HTMLDialogElement} */ element) => element.showModal(),
+      made: (/** @type {HTMLDialogElement} */ element) => {
+        element.showModal();
+        element.scrollTop = 0; // the browser has scrolled to the focused button, which is below the text
+      },
       gone: (/** @type {HTMLDialogElement} */ element) => element.close(), // gives the focus back
       oncancel: (event) => {
         event.preventDefault();
@@ -66,7 +71,7 @@ export function dialog(name, close, ...children) {
 export function asked() {
   const now = question;
   if (!now) return false;
-  return dialog(
+  const element = dialog(
     "question",
     () => now.answer(false),
     h("h2", { id: "question-title" }, now.title),
@@ -75,7 +80,10 @@ export function asked() {
       "div.actions",
       null,
       h("button", { type: "button", autofocus: true, onclick: () => now.answer(false) }, "Cancel"),
-      h("button.danger", { type: "button", onclick: () => now.answer(true) }, now.yes),
+      // The second click of a double click was meant for what the page showed before this question.
+      h("button.danger", { type: "button", onclick: (event) => event.detail < 2 && now.answer(true) }, now.yes),
     ),
   );
+  // A question that follows another at once gets a dialog of its own, so that the focus is on Cancel again.
+  return { ...element, key: `question ${questions}` };
 }

@@ -391,12 +391,10 @@ export function documentPage(collection, id, params, tools) {
    * @param {TextEdit} mine @param {number} index @param {Document} now
    */
   async function isAccepted(mine, index, now) {
-    const all = await effects.ofSaving(collection, now, index);
-    if (all.every((effect) => mine.accepted?.includes(effect))) return true;
-    if (edit === mine && (await confirm("Save this text?", all.join("\n\n"), "Save anyway"))) {
-      mine.accepted = all;
-      return true;
-    }
+    const question = { title: "Save this text?", yes: "Save anyway" };
+    const options = { isWanted: () => edit === mine, accepted: mine.accepted ?? [] };
+    mine.accepted = await effects.confirmAll(question, () => effects.ofSaving(collection, now, index), options);
+    if (mine.accepted) return true;
     // The dialog can't give the focus back to the Save button, which is disabled.
     requestAnimationFrame(() => /** @type {HTMLElement | null} */ (document.querySelector(".edit textarea"))?.focus());
     return false;
@@ -425,8 +423,8 @@ export function documentPage(collection, id, params, tools) {
     // A fact without a text would still be current, and hide the facts that it has replaced.
     if (shown.snippet_count === 1 && showsFact(shown)) return removeDocument(shown);
     const what = h("bdi", null, excerpt(snippet.content));
-    if (!(await confirmDeletion("Delete this snippet?", what, effects.onFact(collection, shown)))) return;
-    await remove(async () => {
+    const question = { title: "Delete this snippet?", what, yes: "Delete" };
+    await remove(question, () => effects.onFact(collection, shown), async () => {
       await send(pathOf("snippets", snippet.index), { method: "DELETE", revision: shown.revision, key: newKey() });
       say("Snippet deleted");
       await load();
@@ -441,11 +439,9 @@ export function documentPage(collection, id, params, tools) {
       shown.snippet_count > 1 ? `\nIt has ${counted(shown.snippet_count, "snippet")}. ` : "\n",
       "There is no undo.",
     ];
-    const verb = forgets ? "Forget" : "Delete";
-    const question = forgets ? "Forget this fact?" : "Delete this document?";
-    if (!(await confirmDeletion(question, what, forgets ? effects.ofDeleting(collection, shown) : [], verb))) return;
-    await remove(async () => {
-      if (forgets) await forget(shown);
+    const [title, yes] = forgets ? ["Forget this fact?", "Forget"] : ["Delete this document?", "Delete"];
+    await remove({ title, what, yes }, async () => (forgets ? ofForgetting(shown) : []), async () => {
+      if (forgets) await send(at(collection, "forget"), { method: "POST", key: newKey(), json: { ids: [id], owner } });
       else await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
       say(forgets ? "Fact forgotten" : "Document deleted");
       edit = undefined;
@@ -453,37 +449,29 @@ export function documentPage(collection, id, params, tools) {
     }, forgets ? "forgotten" : "deleted");
   }
 
-  /** Deletes a fact with its history, or a former version without breaking the links. @param {Document} shown */
-  async function forget(shown) {
-    // The call takes no revision, so the page compares it as late as it can.
-    if ((await find()).revision !== shown.revision) throw new Failure("revision_mismatch", changedNow);
-    await send(at(collection, "forget"), { method: "POST", key: newKey(), json: { ids: [id], owner } });
+  /** Forget takes no revision, so the page compares it whenever it reads the effects. @param {Document} shown */
+  async function ofForgetting(shown) {
+    const [all, now] = await Promise.all([effects.ofDeleting(collection, shown), find()]);
+    if (now.revision !== shown.revision) throw new Failure("revision_mismatch", changedNow);
+    return all;
   }
 
   /**
-   * @param {string} question @param {import("./draw.js").Child} what
-   * @param {Promise<string[]> | string[]} further its effects
+   * Runs a deletion once the user has confirmed it with its effects.
+   * @param {effects.Question} question @param {() => Promise<string[]>} readEffects
+   * @param {() => Promise<void>} deletion
    */
-  async function confirmDeletion(question, what, further, verb = "Delete") {
+  async function remove(question, readEffects, deletion, done = "deleted") {
+    let isConfirmed = false;
     try {
-      const paragraphs = (await further).map((effect) => `\n\n${effect}`);
-      return open && (await confirm(question, [what, paragraphs], verb));
-    } catch (error) {
-      if (!(error instanceof Failure)) throw error;
-      say(error.message);
-      return false;
-    }
-  }
-
-  /** @param {() => Promise<void>} deletion */
-  async function remove(deletion, done = "deleted") {
-    try {
-      await deletion();
+      isConfirmed = Boolean(await effects.confirmAll(question, readEffects, { isWanted: () => open }));
+      if (isConfirmed) await deletion();
     } catch (error) {
       if (!(error instanceof Failure)) throw error;
       const isOutdated = error.code === "revision_mismatch";
-      if (isOutdated || error.maybe || error.code === "not_found") await load();
-      say(isOutdated ? changedNow : error.message + (error.maybe ? ` It may have been ${done}.` : ""));
+      const maybe = isConfirmed && error.maybe;
+      if (isOutdated || maybe || error.code === "not_found") await load();
+      say(isOutdated ? changedNow : error.message + (maybe ? ` It may have been ${done}.` : ""));
     }
   }
 
@@ -621,7 +609,7 @@ export function documentPage(collection, id, params, tools) {
           "Created",
           h("time", { datetime: now.created_at, title: moment(now.created_at) }, ago(now.created_at)),
         ),
-        isObject(now.metadata._import) && fact("File", String(now.metadata._import.file)),
+        !holdsPoints && fileOf(now) && fact("File", fileOf(now)),
         metadataFacts(now),
       ),
     );
@@ -856,6 +844,10 @@ export function documentPage(collection, id, params, tools) {
     },
   };
 }
+
+/** The file that a document was imported from, or "". @param {Document} one */
+const fileOf = ({ metadata: { _import } }) =>
+  isObject(_import) && typeof _import.file === "string" ? _import.file : "";
 
 /** @param {TextEdit} mine */
 const originalOf = (mine) => mine.seen.find((s) => s.index === mine.index)?.content ?? "";

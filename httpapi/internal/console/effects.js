@@ -1,15 +1,35 @@
 // What a change does besides the obvious, as sentences that the user confirms before the console makes the change.
 //
-// The node is asked anew each time, because the page may have been open for long.
+// The node is asked anew each time, because the page or the question may have been open for long.
 
 import { ask, at, documentKey, Failure, ownedBy, query } from "./api.js";
 import { hasOwnVectors, loadSettings } from "./collections.js";
+import { confirm } from "./dialog.js";
 import { headline, loadFacts, recall } from "./facts.js";
 
 /** @typedef {import("./api.js").Document} Document */
+/** @typedef {{ title: string, what?: import("./draw.js").Child, yes: string }} Question */
 
 /** How many of the versions that a deletion erases are named, and how many of those that it brings back. */
 const mostNamed = 5;
+
+/**
+ * Asks until the user has confirmed the effects that a change has now, and returns them. It returns undefined if the
+ * user cancels, or has left before a question. The first question is skipped only if the effects are `accepted`.
+ * @param {Question} question @param {() => Promise<string[]>} read
+ * @param {{ isWanted: () => boolean, accepted?: string[] }} options
+ */
+export async function confirmAll({ title, what, yes }, read, { isWanted, accepted }) {
+  for (let isRepeated = false; ; isRepeated = true) {
+    const all = await read();
+    // A missing effect is news too, such as a fact that no longer returns, unless the change has none left at all.
+    if (accepted && (all.length === 0 || all.join() === accepted.join())) return all;
+    const paragraphs = [isRepeated ? "The effects have changed, so nothing was done yet." : "", what, ...all];
+    const text = paragraphs.filter(Boolean).map((paragraph, i) => [i > 0 && "\n\n", paragraph]);
+    if (!isWanted() || !(await confirm(title, text, yes))) return undefined;
+    accepted = all;
+  }
+}
 
 /**
  * The effects of saving a snippet's text.
@@ -58,14 +78,7 @@ export async function onFact(collection, doc) {
 export async function ofDeleting(collection, doc) {
   const { id, owner } = doc;
   /** @type {{ former_versions?: number, former_version_ids?: string[], kept?: string[] }} */
-  let preview;
-  try {
-    preview = await ask(at(collection, "forget"), { method: "POST", json: { ids: [id], owner, dry_run: true } });
-  } catch (error) {
-    // During an upgrade, the request may reach a node that knows no dry run.
-    if (!(error instanceof Failure) || error.field !== "dry_run") throw error;
-    return ["Its former versions may be deleted too, or become current."];
-  }
+  const preview = await ask(at(collection, "forget"), { method: "POST", json: { ids: [id], owner, dry_run: true } });
   const { former_versions: deleted = 0, former_version_ids: deletedIDs = [], kept = [] } = preview;
   const [keptIDs, erasedIDs] = [kept.slice(0, mostNamed), deletedIDs.slice(0, mostNamed)];
   const ids = [...keptIDs, ...erasedIDs];

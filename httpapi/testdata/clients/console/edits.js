@@ -525,6 +525,50 @@ async function forgetting({ page, api, go, button, answer, prefix }) {
   assert.deepEqual(await stored(), ["note"]);
 }
 
+/** If a change would do something else than its question has said, the page asks again. */
+async function changedEffects({ page, api, go, button, answer, prefix }) {
+  const name = `${prefix}-effects`;
+  const path = `/v1/collections/${name}`;
+  const remember = (text, more) => api("POST", `${path}/remember`, { text, ...more });
+  const stored = async () => (await api("GET", `${path}/docs`)).items.map(({ id }) => id).sort();
+  const dialog = page.getByRole("dialog");
+  async function confirmAfter(warning, change, choice) {
+    await dialog.getByText(warning).waitFor();
+    await change();
+    await dialog.getByRole("button", { name: choice }).click();
+    await dialog.getByText("The effects have changed").waitFor({ timeout: 20_000 });
+    await dialog.locator(":focus", { hasText: "Cancel" }).waitFor();
+  }
+  await asRoot("PUT", path, { dimension: 3, embedder: "" });
+  await remember("Ana lives in Porto.", { id: "home" });
+  await remember("Ana is in Rome.", { id: "trip", replaces: ["home"], days: 5 });
+  await go(`${name}/trip`, "trip");
+  await button("Forget").click();
+  // A fact that expires before the trip ends no longer waits for it.
+  const expire = () => api("PATCH", `${path}/docs/home`, { expires_at: new Date(Date.now() + 86_400_000) });
+  await confirmAfter("“Ana lives in Porto.” becomes current at once.", expire, "Forget");
+  await dialog.getByRole("button", { name: "Forget" }).dispatchEvent("click", { detail: 2 }); // ends a double click
+  await answer("Its former version “Ana lives in Porto.” is deleted too.", "Cancel");
+  assert.deepEqual(await stored(), ["home", "trip"]);
+
+  await button("Forget").click();
+  await confirmAfter("is deleted too.", () => api("PATCH", `${path}/docs/home`, { expires_at: null }), "Forget");
+  await answer("“Ana lives in Porto.” becomes current at once.", "Forget");
+  await shown(page, name);
+  assert.deepEqual(await stored(), ["home"]);
+
+  // An added snippet needs no revision, so only the second question protects the fact that has become a former version.
+  await go(`${name}/home`, "home");
+  await button("Add a snippet").click();
+  await page.getByLabel("Text of the new snippet").fill("She likes it.");
+  await button("Save").click();
+  const move = () => remember("Ana lives in Faro.", { replaces: ["home"] });
+  await confirmAfter("The new snippet has no vector", move, "Save anyway");
+  await answer("This former version becomes current at once", "Cancel");
+  assert.equal((await api("GET", `${path}/docs/home`)).snippet_count, 1);
+  await page.getByLabel("Text of the new snippet").fill("");
+}
+
 /** An owner's token gets the settings with a PUT, which must not create what the user only looks for. */
 async function missingCollection({ page, go, prefix }) {
   await go(`${prefix}-typo`, `${prefix}-typo`);
@@ -536,7 +580,7 @@ async function missingCollection({ page, go, prefix }) {
 
 const scenarios = [
   points, ownVectors, embeddersVectors, lifetimes, exactValues, secondWriter, longDocument, touchedFields,
-  lostResponses, lostChoices, lostDeletion, deletionsBehindAProxy, forgetting, missingCollection,
+  lostResponses, lostChoices, lostDeletion, deletionsBehindAProxy, forgetting, changedEffects, missingCollection,
 ];
 for (const [token, prefix] of [
   [rootToken, "root"],
