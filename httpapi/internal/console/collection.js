@@ -666,6 +666,8 @@ export function collectionPage(name, params, tools) {
       tagButtons(one, narrow),
       h("small.number", null, !point && `${counted(one.snippet_count, "snippet")} · `, ago(one.updated_at)),
       point && payload(one, content),
+      // The versions of a fact often share their title.
+      !point && one.title && content && h("p.payload", { dir: "auto" }, headline(content)),
     );
   }
 

@@ -10,16 +10,27 @@ import { read } from "./reads.js";
 
 /**
  * What a condition can say, and the filter for it.
- * @type {Record<string, { name: string, filter: (value: string) => unknown }>}
+ * @type {Record<string, { name: string, filter: (field: string, value: string) => object }>}
  */
 const kinds = {
-  eq: { name: "is", filter: (v) => ({ $in: readings(v) }) },
-  ne: { name: "is not", filter: (v) => ({ $nin: readings(v) }) },
-  has: { name: "contains", filter: (v) => ({ $contains: v }) },
-  gte: { name: "is at least", filter: (v) => ({ $gte: readings(v).at(-1) }) },
-  lte: { name: "is at most", filter: (v) => ({ $lte: readings(v).at(-1) }) },
-  any: { name: "exists", filter: () => ({ $exists: true }) },
+  eq: { name: "is", filter: equality },
+  ne: { name: "is not", filter: (f, v) => ({ $not: equality(f, v) }) },
+  has: { name: "contains", filter: (f, v) => ({ [f]: { $contains: v } }) },
+  gte: { name: "is at least", filter: (f, v) => ({ [f]: { $gte: readings(v).at(-1) } }) },
+  lte: { name: "is at most", filter: (f, v) => ({ [f]: { $lte: isDate(v) ? v + endOfDay : readings(v).at(-1) } }) },
+  any: { name: "exists", filter: (f) => ({ [f]: { $exists: true } }) },
 };
+
+/** A date stands for its whole day, in the zone of each stored time. @param {string} value */
+const isDate = (value) => /^\d{4}-\d\d-\d\d$/.test(value);
+const endOfDay = "T23:59:59.999999999";
+
+/** @param {string} field @param {string} value */
+function equality(field, value) {
+  const exact = { [field]: { $in: readings(value) } };
+  // A range would also match a text such as "2026-03-05-report".
+  return isDate(value) ? { $or: [exact, { [field]: { $like: `${value}___:__%` } }] } : exact;
+}
 
 /** The name that the form has for the owner, which is no metadata. */
 export const ownerField = "owner";
@@ -48,7 +59,7 @@ export function filter(conditions) {
     .map(({ field, is, value }) => {
       if (!field) throw new Failure("invalid_field", `The filter “${value}” has no field. Name one, or remove it.`);
       if (!Object.hasOwn(kinds, is)) throw new Failure("invalid_field", `Choose a condition for “${field}”.`);
-      return { [field === ownerInMetadata ? ownerField : field]: kinds[is].filter(value) };
+      return kinds[is].filter(field === ownerInMetadata ? ownerField : field, value);
     });
   return all.length > 1 ? { $and: all } : all[0];
 }

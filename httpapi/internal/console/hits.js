@@ -102,8 +102,8 @@ function read({ content, metadata }) {
 }
 
 /**
- * Returns the pieces around the one with the most different found words, up to a total weight, and whether others come
- * before and after them.
+ * Returns the pieces around the one with the most different found words, up to a total weight, the index of the first
+ * of them, and whether others come before and after them.
  * @template T
  * @param {T[]} pieces @param {(piece: T) => string[]} split @param {(piece: T) => number} weight @param {number} limit
  */
@@ -114,17 +114,22 @@ function around(pieces, split, weight, limit) {
   let [end, size] = [start, 0];
   while (end < pieces.length && size < limit) size += weight(pieces[end++]);
   while (start > 0 && size + weight(pieces[start - 1]) <= limit) size += weight(pieces[--start]);
-  return { kept: pieces.slice(start, end), before: start > 0, after: end < pieces.length };
+  return { kept: pieces.slice(start, end), start, before: start > 0, after: end < pieces.length };
 }
 
 const gap = () => h("p.quiet", null, "…");
 
 /** @typedef {(text: string) => string[]} Split */
+/**
+ * The part of a snippet that is shown, and how many lines come before it. The file may have another number of lines
+ * there, because the importer evens out the gaps between blocks, and repeats the head of a table or of code.
+ * @typedef {{ element: import("./draw.js").Child, linesBefore: number, isExact: boolean }} Passage
+ */
 
 /** @param {Split} split @returns {import("./markdown.js").Show} */
 const marking = (split) => (text) => split(text).map((part, i) => (i % 2 === 1 ? h("mark", null, part) : part));
 
-/** Renders the best blocks of Markdown. @param {string} text @param {Split} split */
+/** Renders the best blocks of Markdown. @param {string} text @param {Split} split @returns {Passage} */
 function markdownPassage(text, split) {
   const { kept, before, after } = around(
     markdown(text, marking(split)),
@@ -132,27 +137,33 @@ function markdownPassage(text, split) {
     (block) => block.source.length,
     rendered,
   );
-  return h("div.markdown", null, before && gap(), kept.map((block) => block.element), after && gap());
+  const element = h("div.markdown", null, before && gap(), kept.map((block) => block.element), after && gap());
+  return { element, linesBefore: kept[0]?.linesBefore ?? 0, isExact: !before };
 }
 
 /**
  * Renders the best lines of source code, with their numbers if the first is known.
- * @param {string} code @param {Split} split @param {number | undefined} first
+ * @param {string} code @param {Split} split @param {number | undefined} first @returns {Passage}
  */
 function codePassage(code, split, first) {
   const lines = code.split("\n").map((text, i) => ({ text, number: first && first + i }));
-  const { kept, before, after } = around(lines, (line) => split(line.text), () => 1, codeLines);
+  const { kept, start, before, after } = around(lines, (line) => split(line.text), () => 1, codeLines);
   const rows = kept.map(({ text, number }) => h("span", { "data-line": number }, marking(split)(text), "\n"));
-  return h("div.markdown", null, before && gap(), h("pre", null, h("code", null, rows)), after && gap());
+  const element = h("div.markdown", null, before && gap(), h("pre", null, h("code", null, rows)), after && gap());
+  return { element, linesBefore: start, isExact: !before || first !== undefined };
 }
 
-/** Renders the best sentences of a plain text. @param {string} text @param {Split} split */
+/** Renders the best sentences of a plain text. @param {string} text @param {Split} split @returns {Passage} */
 function plainPassage(text, split) {
   // A long line that is followed by lower case is wrapped prose. A text without sentences is cut between words.
-  const prose = text.replace(/\n\s*\n/g, "\n").replace(/(?<=.{60})\n(?=\p{Ll})/gu, " ");
+  const prose = text.replace(/(?<=.{60})\n(?=\p{Ll})/gu, " ");
   const sentences = prose.match(/[^]{1,200}?(?:[.!?]\s|[\n。]|$)|[^]{1,200}\s|[^]{1,200}/gu) ?? [];
-  const { kept, before, after } = around(sentences, split, (sentence) => sentence.length, shown);
-  return h("p.text", { dir: "auto" }, before && "… ", marking(split)(kept.join("").trimEnd()), after && " …");
+  const { kept, start, before, after } = around(sentences, split, (sentence) => sentence.length, shown);
+  const [, emptyLines = "", rest = ""] = /^(\s*\n)?([^]*)/.exec(kept.join("")) ?? [];
+  const skipped = text.slice(0, sentences.slice(0, start).join("").length + emptyLines.length);
+  const words = marking(split)(rest.replace(/\n\s*\n/g, "\n").trimEnd());
+  const element = h("p.text", { dir: "auto" }, before && "… ", words, after && " …");
+  return { element, linesBefore: skipped.split("\n").length - 1, isExact: !/\n\n|^(\||```|~~~)/m.test(skipped) };
 }
 
 /** @param {Hit} hit @param {string} text @param {Split} split */
@@ -168,14 +179,18 @@ function passage(hit, text, split) {
   return isRendered ? markdownPassage(text, split) : plainPassage(text, split);
 }
 
-/** Where a hit is: its file, its line or page, and its headings. @param {Hit} hit @param {Split} split */
-function place(hit, split) {
+/**
+ * Where the passage of a hit is: its file, its line or page, and its headings.
+ * @param {Hit} hit @param {Split} split @param {Passage} passage
+ */
+function place(hit, split, { linesBefore, isExact }) {
   const { page = hit.page, headings } = read(hit);
   const name = hit.title || hit.id;
   const { id, file } = hit;
   const showsID = id !== name && !(file && id.includes(file));
   const source = [file !== name && file, showsID && `id ${id}`];
-  const where = [...source, hit.line && `line ${hit.line}`, page && `page ${page}`].filter(Boolean);
+  const line = hit.line && `${isExact ? "" : "near "}line ${hit.line + linesBefore}`;
+  const where = [...source, line, page && `page ${page}`].filter(Boolean);
   const path = beginning(headings.slice(headings[0] === hit.title ? 1 : 0).join(" › "));
   return (
     (where.length > 0 || path !== "") &&
@@ -199,7 +214,8 @@ const texts = new WeakMap();
 function textOf(hit, isNamedByHeadings) {
   if (!texts.has(hit)) {
     const split = wordSplitter(hit);
-    texts.set(hit, [place(hit, split), passage(hit, read(hit).text, split)]);
+    const best = passage(hit, read(hit).text, split);
+    texts.set(hit, [place(hit, split, best), best.element]);
   }
   const [where, text] = texts.get(hit) ?? [];
   return [!isNamedByHeadings && where, text];

@@ -10,7 +10,7 @@ import { h } from "./draw.js";
 
 /** @typedef {import("./draw.js").Child} Child */
 /** @typedef {(text: string) => Child} Show renders a piece of plain text, for example with marked words */
-/** @typedef {{ source: string, element: Child }} Block */
+/** @typedef {{ source: string, linesBefore: number, element: Child }} Block */
 
 /** Longer texts are shown as they are, which bounds the time that rendering takes. */
 const maxLength = 20_000;
@@ -41,8 +41,8 @@ export const isMarkdown = (metadata) => markdownFormats.has(String(formatOf(meta
 
 /** Returns the top-level blocks of a text. @param {string} text @param {Show} [show] @returns {Block[]} */
 export function markdown(text, show = (plain) => plain) {
-  if (text.length > maxLength) return [{ source: text, element: h("p.text", { dir: "auto" }, show(text)) }];
-  return blocks(text.split(/\r\n?|\n/), show, 0);
+  if (text.length <= maxLength) return blocks(text.split(/\r\n?|\n/), show, 0);
+  return [{ source: text, linesBefore: 0, element: h("p.text", { dir: "auto" }, show(text)) }];
 }
 
 /**
@@ -64,7 +64,7 @@ function blocks(lines, show, depth) {
     let found;
     for (const parser of parsers) found ??= parser(lines, at, show, depth);
     const [end, element] = found ?? paragraph(lines, at, show);
-    out.push({ source: lines.slice(at, end).join("\n"), element });
+    out.push({ source: lines.slice(at, end).join("\n"), linesBefore: at, element });
     at = end;
   }
   return out;

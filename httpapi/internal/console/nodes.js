@@ -28,23 +28,23 @@ export function state() {
   if (live.hidden) return { level: "unknown", short: "Connected", long: "" };
   if (!status) return { level: "unknown", short: "Connecting", long: "Asking the node …" };
   const nodes = nodesNow();
+  const away = nodes.filter((n) => !n.reachable).map((n) => n.id);
+  const silence = `${away.join(", ")} ${away.length === 1 ? "does" : "do"} not answer`;
+  const cause = away.length > 0 ? ` ${silence}.` : "";
   const failing = shards().filter((s) => s.error);
   if (failing.length > 0) {
-    const long = failing.map((s) => `Shard ${s.name} can't serve: ${s.error}.`).join(" ");
+    const long = failing.map((s) => `Shard ${s.name} can't serve: ${s.error}.`).join(" ") + cause;
     return { level: "bad", short: failing.length === 1 ? `Shard ${failing[0]?.name} fails` : "Shards fail", long };
   }
   if (!status.leader) {
     return {
       level: "bad",
       short: "No leader",
-      long: "The cluster has no leader. It refuses writes until a majority of its nodes has elected one.",
+      long: `The cluster has no leader. It refuses writes until a majority of its nodes has elected one.${cause}`,
     };
   }
-  const away = nodes.filter((n) => !n.reachable);
   if (away.length > 0) {
-    const names = away.map((n) => n.id).join(", ");
-    const long = away.length === 1 ? `${names} does not answer` : `${names} do not answer`;
-    return { level: "warn", short: `${nodes.length - away.length} of ${nodes.length} nodes`, long };
+    return { level: "warn", short: `${nodes.length - away.length} of ${nodes.length} nodes`, long: silence };
   }
   const ill = nodes.filter((n) => problems(n).length > 0);
   if (ill.length > 0) {
@@ -103,9 +103,11 @@ function heading(s) {
 
 /** @param {NodeStatus} n @param {boolean} mixed whether the nodes run different releases */
 function row(n, mixed) {
+  // While this page's node is silent, its last status says nothing about the present.
+  if (live.failure && n.id === live.node) n = { ...n, reachable: false, errors: [live.failure.message] };
   const wrong = problems(n);
   const remarks = wrong.map((text) => h("small.problem", null, text));
-  const level = !n.reachable ? "bad" : wrong.length > 0 ? "warn" : "good";
+  const level = !n.reachable ? "bad" : wrong.length > 0 ? "warn" : live.failure ? "unknown" : "good";
   /** @param {string} label @param {string} text */
   const cell = (label, text) => h("td.number", { "data-label": label }, n.reachable ? text : "–");
   return h(

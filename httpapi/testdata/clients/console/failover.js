@@ -12,6 +12,9 @@ const stored = async () => (await (await fetch(path)).json()).snippets.map((s) =
 
 const home = await open(browser, url);
 await see(home, "All 3 nodes are healthy");
+const { nodes } = await (await fetch(`${url}/v1/cluster/status`)).json();
+const leadersHome = await open(browser, nodes.find(({ id }) => id === leader).http);
+await see(leadersHome, "All 3 nodes are healthy");
 const page = await open(browser, `${url}/#/notes/log`);
 await shown(page, "log");
 const field = page.getByLabel("Text of the new snippet");
@@ -43,9 +46,16 @@ await row.getByText("Details").click();
 await row.locator(".problem").waitFor();
 await check(home, "a stopped node");
 
+// The page that the stopped node has served calls no node healthy.
+await see(leadersHome, "No connection");
+assert.match(await leadersHome.locator("tr.bad").allInnerTexts().then(String), /this node[^]*No response/);
+assert.equal(await leadersHome.locator("tr.good").count(), 0);
+await leadersHome.context().close();
+
 await begin("Without a majority.");
 process.kill(Number(thirdPID), "SIGSTOP");
 await see(home, "It refuses writes until a majority");
+await home.locator(".banner").getByText(/has no leader.* \S+, \S+ do not answer\.$/).waitFor();
 await see(page, "This is local data");
 await page.getByRole("button", { name: "Save" }).click();
 await problem.getByText(/no leader/i).waitFor();
