@@ -102,6 +102,7 @@ func (x *exchange) authenticate() error {
 	}
 	host, _, _ := net.SplitHostPort(x.g.Request.RemoteAddr)
 	if wait := x.s.tries.Take(failedTries, contract.Write{Token: host, Operations: 1}, true); wait > 0 {
+		x.g.Header("WWW-Authenticate", "Bearer") // tells this refusal from the rate limit of a valid token
 		return &contract.OverloadError{
 			Reason:     contract.RateLimited,
 			RetryAfter: wait,

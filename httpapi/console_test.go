@@ -2,15 +2,21 @@ package httpapi
 
 import (
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/fstest"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/snipdb/snipdb/httpapi/apitest"
+	"github.com/snipdb/snipdb/httpapi/internal/console"
 	"github.com/snipdb/snipdb/storage/testenv"
 )
 
@@ -45,8 +51,7 @@ func TestOnlyBrowsersGetTheConsole(t *testing.T) {
 		{"/", "*/*", "", 200, "application/json"},                         // the version, for Qdrant's clients
 		{"/", "", "", 200, "application/json"},
 		{"/", "application/json, text/html;q=0", "", 200, "application/json"},
-		{"/console/main.js", "*/*", "", 200, "text/javascript; charset=utf-8"},
-		{"/console/style.css", "text/css", "", 200, "text/css; charset=utf-8"},
+		{"/console/main.js", "*/*", "", 404, "application/problem+json"}, // a page of 0.3 must not run newer modules
 		{"/console/console.go", browser, "", 404, "application/problem+json"},
 		{"/console/", browser, "", 404, "application/problem+json"},
 		{"/nothing", browser, "", 404, "application/problem+json"},
@@ -127,6 +132,48 @@ func TestConsoleShowsEachTokenWhatIsItsOwn_Timed(t *testing.T) {
 		o.RootToken, o.Embedders = rootToken, unlimitedModels{}
 	})
 	consoleProgram(t).Run(t, "node", "views.js", browser, n.url, rootToken)
+}
+
+// renamedConsole returns the console of another release, in which a name that most modules import has changed.
+func renamedConsole(t *testing.T) console.Page {
+	t.Helper()
+	entries, err := os.ReadDir("internal/console")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rename := strings.NewReplacer("Failure", "Mishap", "Skip to the content", "Skip to the other release")
+	files := fstest.MapFS{}
+	for _, entry := range entries {
+		content, err := os.ReadFile(filepath.Join("internal/console", entry.Name()))
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[entry.Name()] = &fstest.MapFile{Data: []byte(rename.Replace(string(content)))}
+	}
+	return console.NewPage(files)
+}
+
+func TestConsoleLoadsBehindABalancerOfTwoReleases_Timed(t *testing.T) {
+	testenv.Timed(t)
+	t.Parallel()
+	browser := findBrowser(t)
+	target, err := url.Parse(startNode(t, measured).url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	toNode := httputil.NewSingleHostReverseProxy(target)
+	other := renamedConsole(t)
+	var requests atomic.Int64
+	balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		// Every second request goes to the other release, which differs only in its console.
+		isOthersTurn := requests.Add(1)%2 == 0
+		if isOthersTurn && other.Serve(w, r) {
+			return
+		}
+		toNode.ServeHTTP(w, r)
+	}))
+	t.Cleanup(balancer.Close)
+	consoleProgram(t).Run(t, "node", "balancer.js", browser, balancer.URL)
 }
 
 func TestConsoleInABrowser_Timed(t *testing.T) {

@@ -109,7 +109,7 @@ func (s *Server) newRouter() *gin.Engine {
 				return
 			}
 			switch r := g.Request; {
-			case console.Serve(g.Writer, r):
+			case console.Embedded().Serve(g.Writer, r):
 			case r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead):
 				s.handler(&qdrantVersion)(g)
 			case isQdrantPath(r.URL.Path):

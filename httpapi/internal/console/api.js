@@ -109,7 +109,7 @@ export const isPresent = (id) => id === (sessionStorage.getItem(sessionKey) ?? "
  */
 export const access = {
   needed: false,
-  /** Why the last token was refused. */
+  /** Why the last token was refused, or isn't accepted yet. */
   refusal: "",
   /** What the token may do, once the node has said so. @type {{ role: string, collections?: string[] } | undefined} */
   rights: undefined,
@@ -126,12 +126,13 @@ export const access = {
 
 /** Asks the node what the token may do, unless that is known. After a failure, the next poll asks again. */
 export async function loadRights() {
+  if (access.rights) return;
   try {
-    access.rights ??= await ask("v1/access", { seconds: 5 });
+    access.rights = await ask("v1/access", { seconds: 5 });
+    access.refusal = "";
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
-    // Behind a load balancer, the request may reach a node that isn't upgraded yet. It still refuses what it must.
-    if (error.code === "route_not_found") access.rights = { role: "write" };
+    if (access.token) access.refusal = `The token can't be checked now, but this page keeps trying. ${error.message}`;
   }
 }
 
@@ -209,8 +210,10 @@ function refusal(response, text, token) {
   } catch {
     // A proxy may send something other than JSON.
   }
+  // If many wrong tokens come from one address, the node refuses further ones with 429.
+  const isRefused = response.status === 401 || (response.status === 429 && response.headers.has("WWW-Authenticate"));
   // The response to an earlier request may arrive after the user has signed in, or after a newer token was refused.
-  if (response.status === 401 && token === access.token && !access.needed) {
+  if (isRefused && token === access.token && !access.needed) {
     access.needed = true;
     access.refusal = token ? sentence(problem.detail ?? "the token was refused") : "";
     access.token = "";

@@ -63,8 +63,7 @@ async function refresh() {
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     live.hidden ||= error.code === "forbidden";
-    // The page asks for a token itself. A node that isn't upgraded yet lacks v1/access, but has responded.
-    const isConnected = ["forbidden", "route_not_found"].includes(error.code) || error.status === 401;
+    const isConnected = error.code === "forbidden" || access.needed; // the page asks for a token itself
     live.failure = isConnected ? undefined : error;
   }
 }

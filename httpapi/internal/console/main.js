@@ -8,7 +8,7 @@ import { draw, h } from "./draw.js";
 import { dropped } from "./files.js";
 import { homePage } from "./home.js";
 import { importing } from "./import.js";
-import { watch } from "./live.js";
+import { pollMs, watch } from "./live.js";
 import { login } from "./login.js";
 import { lost, state } from "./nodes.js";
 import { storedName } from "./points.js";
@@ -145,10 +145,12 @@ function decode(part) {
   }
 }
 
+const isSignedOut = () => access.needed || access.refusal !== "";
+
 /** @returns {Child[]} */
 function frame() {
   // Without a valid token, nothing of the last one's page is shown.
-  const shown = access.needed ? undefined : page;
+  const shown = isSignedOut() ? undefined : page;
   document.title = shown?.title ? `${shown.title} · snipdb` : "snipdb";
   return [
     h("a.skip", { href: "#main", onclick: skip }, "Skip to the content"),
@@ -158,7 +160,7 @@ function frame() {
       h(
         "a.brand",
         { href: "#/", "aria-label": "snipdb, start page" },
-        h("img", { src: "console/icon.svg", alt: "" }),
+        h("img", { src: document.querySelector("link[rel=icon]")?.getAttribute("href"), alt: "" }),
         h("span", null, "snipdb"),
       ),
       h(
@@ -167,12 +169,14 @@ function frame() {
         (shown?.trail ?? []).map((part, i) => h("span", { key: String(i) }, part)),
       ),
       health(),
-      access.token !== "" && h("button.plain", { type: "button", onclick: () => restart("") }, "Sign out"),
+      access.token !== "" &&
+        access.rights &&
+        h("button.plain", { type: "button", onclick: () => restart("") }, "Sign out"),
     ),
     h(
       "main",
       { id: "main", tabindex: -1 },
-      access.needed
+      isSignedOut()
         ? login(restart, page?.unsaved?.())
         : [lost() || localData(), h("div", { key: place.path.join("/") }, page?.view())],
     ),
@@ -192,7 +196,7 @@ const localData = () =>
 
 /** The cluster's health, in the header of every page. */
 function health() {
-  if (access.needed) return false;
+  if (isSignedOut()) return false;
   const now = state();
   return h(
     "a.health",
@@ -291,6 +295,10 @@ addEventListener("beforeunload", (event) => isDirty() && event.preventDefault())
 for (const type of /** @type {const} */ (["dragover", "dragleave", "drop"])) addEventListener(type, onDrag);
 dialogs.connect(redraw);
 redraw();
-await loadRights();
+// During an outage, a node can't tell a wrong token from a new one. The user isn't signed in until it has decided.
+for (await loadRights(); access.refusal && !access.needed; await loadRights()) {
+  redraw();
+  await new Promise((resume) => setTimeout(resume, pollMs));
+}
 watch(redraw);
 void route();

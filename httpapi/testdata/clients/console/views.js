@@ -100,6 +100,41 @@ async function wrongToken() {
   await page.context().close();
 }
 
+/** During an outage, a node can't tell whether a token is wrong, so it is no sign-in yet. */
+async function uncheckedToken() {
+  for (const [token, outcome] of [["mistyped", "The token is wrong"], [rootToken, "Sign out"]]) {
+    const page = await open(browser, url);
+    await see(page, "This cluster needs a token");
+    const json = { code: "no_leader", detail: "no leader is known" };
+    await page.route("**/v1/**", (route) => route.fulfill({ status: 503, json }));
+    await enter(page, token);
+    await see(page, "No leader is known");
+    assert.equal(await page.getByText("Sign out").count(), 0);
+    await see(page, "The token can't be checked now");
+    await page.unrouteAll({ behavior: "wait" });
+    await see(page, outcome);
+    if (token === rootToken) await shown(page, "Collections");
+    await page.context().close();
+  }
+}
+
+/** A revoked token ends its session also if its address has sent so many wrong tokens that the node answers 429. */
+async function revocationBesideWrongTokens() {
+  const { id, token } = await createToken({ role: "read" });
+  const { page } = await signIn(token);
+  await page.route(/\/v1\/|\/metrics/, async (route) => {
+    let response;
+    do response = await route.fetch();
+    while (response.status() === 401);
+    await route.fulfill({ response });
+  });
+  await revoke(id);
+  await see(page, "This cluster needs a token");
+  await see(page, "Too many requests with a wrong token");
+  await page.unrouteAll({ behavior: "ignoreErrors" });
+  await page.context().close();
+}
+
 async function offers() {
   await put("wiki/docs/faq", { owner: ana, content: "Ask Ana." });
   for (const limits of [{}, { owner: ana }, { collections: ["wiki"] }]) {
@@ -213,6 +248,99 @@ async function filters() {
   await go(`tasks?q=task&${where(["n", "gte", "1"])}`, "tasks");
   await wantHits("m1", "m2");
   assert.equal(await page.locator(".note").count(), 0);
+}
+
+/** A date in a filter stands for its whole day, in the zone of each stored time. */
+async function dates() {
+  const { page, go } = root;
+  const times = {
+    before: "2026-03-04T23:59:59Z", day: "2026-03-05", morning: "2026-03-05T10:00:00Z", sql: "2026-03-05 10:00",
+    west: "2026-03-05T23:59:59.5-08:00", next: "2026-03-06", east: "2026-03-06T00:00:00+09:00",
+    name: "2026-03-05-report",
+  };
+  for (const [id, due] of Object.entries(times))
+    await put(`dates/docs/${id}`, { title: id, content: "a task", metadata: { due } });
+  for (const [is, ids] of Object.entries({
+    lte: "before day morning name sql west",
+    eq: "day morning sql west",
+    ne: "before east name next",
+    gte: "day east morning name next sql west",
+  })) {
+    for (const search of ["", "&q=task"]) {
+      await go(`dates?${where(["due", is, "2026-03-05"])}${search}`, "dates");
+      await page.locator("a.hit").first().waitFor();
+      assert.equal((await page.locator("a.hit").allInnerTexts()).sort().join(" "), ids, is);
+    }
+  }
+}
+
+/** The line of a hit is that of the first text shown. Each line of these files has its own number. */
+async function lines() {
+  const { page, go } = root;
+  const word = (n) => (n === 21 || n === 49 ? "derrick" : "nothing");
+  for (const [name, line, near] of [
+    ["a.log", (n) => `Row ${n} says ${word(n)} at all.`, ""],
+    ["a.py", (n) => `x = ${n}  # ${word(n)}`, ""],
+    ["a.txt", (n) => (n % 2 ? `Row ${n} says ${word(n)} of any interest to those who read it.` : ""), "near "],
+    ["a.md", (n) => (n % 2 ? `Row ${n} says **${word(n)}** of any interest to those who read it.` : ""), "near "],
+  ]) {
+    const collection = `lines-${name}`;
+    const body = Array.from({ length: 70 }, (_, i) => line(i + 1)).join("\n");
+    const headers = { Authorization: `Bearer ${rootToken}` };
+    const stored = await fetch(`${url}/v1/collections/${collection}/files?name=${name}`, {
+      method: "POST",
+      headers,
+      body,
+    });
+    assert.ok(stored.ok, await stored.text());
+    await go(`${collection}?q=derrick&mode=text`, collection);
+    await page.locator(".hits").waitFor();
+    const texts = await page.locator(".place + *").allInnerTexts();
+    assert.ok(texts.some((text) => text.startsWith("…")), `no passage of ${name} is cut`);
+    const wanted = texts.map((text) => `${text.startsWith("…") ? near : ""}line ${/\d+/.exec(text)[0]}`);
+    const places = await page.locator(".place").allInnerTexts();
+    assert.deepEqual(places.map((place) => /(near )?line \d+/.exec(place)?.[0]), wanted, name);
+  }
+}
+
+/** On a phone, versions with one title differ by their texts, and a long question opens at its beginning. */
+async function longHistory() {
+  const { page, go, button } = await signIn(rootToken, "", { viewport: { width: 360, height: 640 } });
+  let fact;
+  for (let n = 1; n <= 7; n++) {
+    const text = `Address number ${n}. ${"It is far from the station. ".repeat(5)}`;
+    fact = await asRoot("POST", "/v1/collections/homes/remember", { title: "Home", text, replaces: fact && [fact.id] });
+  }
+  await go("homes", "homes");
+  await page.locator(".documents").waitFor();
+  const rows = await page.locator(".documents > li").allInnerTexts();
+  assert.equal(rows.map((row) => /Address number (\d)/.exec(row)?.[1]).join(""), "7654321");
+  await check(page, "versions with one title");
+  await go(`homes/${fact.id}`, "Home");
+  await button("Forget").click();
+  const dialog = page.getByRole("dialog");
+  await dialog.locator(":focus").waitFor();
+  assert.deepEqual(await dialog.evaluate((d) => [d.scrollHeight > d.clientHeight, d.scrollTop]), [true, 0]);
+  await page.context().close();
+}
+
+/** A program's own field _import names no file. */
+async function foreignOrigins() {
+  const { page, go } = root;
+  await asRoot("PUT", "/collections/origins", { vectors: { size: 1, distance: "Dot" } });
+  await asRoot("PUT", "/collections/origins/points", {
+    points: [{ id: 1, vector: [1], payload: { _import: { batch: 4 } } }],
+  });
+  await put("batches/docs/own", { content: "A text.", metadata: { _import: { batch: 4 } } });
+  await put("batches/docs/imported", { content: "A text.", metadata: { _import: { file: "a.md" } } });
+  for (const [place, heading, file] of [
+    [`origins/${encodeURIComponent(`#${"1".padStart(20, "0")}`)}`, "Point 1"],
+    ["batches/own", "own"],
+    ["batches/imported", "imported", "a.md"],
+  ]) {
+    await go(place, heading);
+    assert.equal(/^File\s+(.*)/m.exec(await page.locator("dl.facts").innerText())?.[1], file, place);
+  }
 }
 
 /** The points of a hit add up to its score, on every page of hits. A search asks for them only on demand. */
@@ -377,8 +505,9 @@ async function phoneInTheDark() {
 }
 
 const scenarios = [
-  revocation, nextUser, wrongToken, offers, filters, explanations, points, plainTexts, successors, phoneInTheDark,
-  changesWithoutTheUser,
+  revocation, nextUser, wrongToken, uncheckedToken, offers, filters, dates, lines, longHistory, foreignOrigins,
+  explanations, points, plainTexts, successors, phoneInTheDark, changesWithoutTheUser,
+  revocationBesideWrongTokens, // last, because it uses up the wrong tokens that this address may send
 ];
 for (const scenario of scenarios) await scenario();
 assert.deepEqual(complaints, []);
