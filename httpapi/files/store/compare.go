@@ -140,7 +140,7 @@ func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
 	}
 	s := survey{
 		seen: map[uint64]seenKey{}, emptied: map[string]bool{}, stems: map[string]bool{}, last: -1,
-		newTexts: map[snippet.Owner]newTexts{}, rowTexts: map[uint64]bool{},
+		hasNewID: map[snippet.Owner]bool{}, hasNewText: map[snippet.Owner]bool{}, rowTexts: map[uint64]bool{},
 	}
 	for piece, err := range a.pieces(s.addUnreadable) {
 		if err == nil {
@@ -363,9 +363,11 @@ type survey struct {
 	unreadable, damaged int
 	// stems has the beginnings of the ids of numbered rows.
 	stems map[string]bool
-	// newTexts is by comparedOwner. doubted has the documents of earlier releases that would lose what may be a label.
-	newTexts map[snippet.Owner]newTexts
-	doubted  []*stored
+	// hasNewID is set for an owner if the file brings a new row with an id of its own, and hasNewText if it brings any
+	// other new document. The keys come from comparedOwner.
+	hasNewID, hasNewText map[snippet.Owner]bool
+	// doubted lists the documents of earlier releases that would lose a field or an expiry that may be a label.
+	doubted []*stored
 	// rowTexts has a hash of the text and the owner of each new or changed row with its own id.
 	rowTexts map[uint64]bool
 }

@@ -101,9 +101,6 @@ func (a *attempt) labelledPredecessors(e *entry) (docs []*stored) {
 	return docs
 }
 
-// newTexts says which kinds of new texts a file brings for one owner.
-type newTexts struct{ withOwnID, withoutOwnID bool }
-
 // noteLabels adds to the survey what rule 3 must know of an entry.
 func (a *attempt) noteLabels(e *entry, s *survey) {
 	// match hasn't seen a row that the listing lacks, and a row's number says nothing about its text.
@@ -126,32 +123,39 @@ func (a *attempt) noteLabels(e *entry, s *survey) {
 	if !isNew || a.isOneText(a.file.Name, a.own) && a.isNamedAfter(e.id, a.file.Name) && !a.isNumbered(e.parsed) {
 		return // a text that has grown by a continuation is only edited
 	}
-	owner := a.comparedOwner(e.owner)
-	texts := s.newTexts[owner]
 	if a.bringsOwnID(e.parsed) {
-		texts.withOwnID = true
+		s.hasNewID[a.comparedOwner(e.owner)] = true
 	} else {
-		texts.withoutOwnID = true
+		s.hasNewText[a.comparedOwner(e.owner)] = true
 	}
-	s.newTexts[owner] = texts
 }
 
-// ask applies rules 3 and 4. It sets a.question, or counts the labels that are dropped.
+// mayHaveNewVersion reports whether the file may contain an edited version of a labelled document that is going.
+func (a *attempt) mayHaveNewVersion(d *stored, s *survey) bool {
+	owner := a.comparedOwner(d.owner)
+	switch {
+	case s.hasNewText[owner]:
+		return true
+	case s.rowTexts[a.traitsOf(d).hash(sameText|sameOwner)]: // the row may just have been given another id
+		return true
+	case a.hasOwnID(d): // a row with another id and another text is another row
+		return false
+	}
+	// The file may be d's table, now with ids. If it is another stored table, a new id is an ordinary insert.
+	return s.hasNewID[owner] && (a.isOwn[d] || len(a.own) == 0)
+}
+
+// ask applies rules 3 and 4. It sets a.question, or counts the documents whose labels are dropped.
 func (a *attempt) ask(s *survey) {
 	h := &a.file.Handover
 	asked := slices.Concat(s.doubted, slices.Collect(maps.Keys(a.contested)))
-	// A row with another id and another text is another row. With the same text, only its id may have been changed.
-	mayHaveNewID := func(d *stored) bool { return s.rowTexts[a.traitsOf(d).hash(sameText|sameOwner)] }
 	for _, d := range a.own {
 		// If the file has an heir, its former texts are all there, so the heir asks about them.
-		texts := s.newTexts[a.comparedOwner(d.owner)]
-		isGoing := a.left[d] == leftGone && h.heir == "" && !a.contested[d]
-		if isGoing && (texts.withoutOwnID || texts.withOwnID && !a.hasOwnID(d) || mayHaveNewID(d)) {
+		if a.left[d] == leftGone && h.heir == "" && !a.contested[d] && a.mayHaveNewVersion(d, s) {
 			asked = append(asked, d)
 		}
 	}
 	if a.DropAdded {
-		a.dropped = 0
 		for _, d := range asked { // DeleteMissing counts the documents that it deletes
 			isDonor := a.successors[d] != nil && a.successors[d].donor == d
 			if isDonor || a.claimed[d] || d.isUnlisted || a.isOwn[d] && !h.isShared {
@@ -160,32 +164,41 @@ func (a *attempt) ask(s *survey) {
 		}
 		return
 	}
-	// A new row with an id in a known table is an ordinary insert. Any other new text may come from another file.
-	mayBeAnyText := func(texts newTexts) bool { return texts.withoutOwnID || texts.withOwnID && len(a.own) == 0 }
-	hasMore := a.Sync && h.isIncomplete && slices.ContainsFunc(slices.Collect(maps.Values(s.newTexts)), mayBeAnyText)
-	for i := 0; i < len(a.others) && len(s.newTexts)+len(s.rowTexts) > 0; i++ {
-		for _, d := range a.others[i].labelled() {
-			texts := s.newTexts[a.comparedOwner(d.owner)]
-			isMissing := a.others[i] != a.marked && (a.Sync || isParked(d.File))
-			isGoing := a.successors[d] == nil && !a.contested[d] && (isMissing || d.left == leftGone)
-			mayBeHere := h.giver == "" || h.giver == d.File // a renamed file contains only the texts of its giver
-			if isGoing && mayBeHere &&
-				(mayBeAnyText(texts) && (!a.hasOwnID(d) || isMissing && texts.withoutOwnID) || mayHaveNewID(d)) {
+	asked = append(asked, a.askAboutOthers(s)...)
+	// A file that might come from any missing one must also ask about those that its handover had no room to name.
+	hasMore := a.Sync && h.isIncomplete && (len(s.hasNewText) > 0 || len(s.hasNewID) > 0 && len(a.own) == 0)
+	if len(asked) == 0 && !hasMore {
+		return
+	}
+	var ids []string
+	for _, d := range asked {
+		ids = append(ids, d.id())
+	}
+	slices.Sort(ids)
+	ids = slices.Compact(ids)
+	a.question = &LabelError{IDs: ids[:min(len(ids), maxNamed)], HasMore: hasMore || len(ids) > maxNamed}
+}
+
+// askAboutOthers returns the labelled documents of other files that are going, and may have a new version in this
+// file. It stops once there are more than a message names.
+func (a *attempt) askAboutOthers(s *survey) (asked []*stored) {
+	if len(s.hasNewText)+len(s.hasNewID)+len(s.rowTexts) == 0 {
+		return nil
+	}
+	giver := a.file.Handover.giver
+	for _, other := range a.others {
+		for _, d := range other.labelled() {
+			isGoing := d.left == leftGone || other != a.marked && (a.Sync || isParked(d.File))
+			mayBeHere := giver == "" || giver == d.File // a renamed file contains only the texts of its giver
+			if isGoing && mayBeHere && a.successors[d] == nil && !a.contested[d] && a.mayHaveNewVersion(d, s) {
 				asked = append(asked, d)
 			}
 			if len(asked) > maxNamed {
-				break
+				return asked
 			}
 		}
 	}
-	if len(asked) > 0 || hasMore {
-		ids := map[string]bool{}
-		for _, d := range asked {
-			ids[d.id()] = true
-		}
-		sorted := slices.Sorted(maps.Keys(ids))
-		a.question = &LabelError{IDs: sorted[:min(len(ids), maxNamed)], HasMore: hasMore || len(ids) > maxNamed}
-	}
+	return asked
 }
 
 // mark brings Origin.Left of the file's documents up to date, for the files that are stored after it.

@@ -119,7 +119,7 @@ func (l *labelledFolder) sync(flags ...string) bool {
 		isSuccessor := func(d labelledDoc) bool { // a copy that was there before is none
 			return d.name != "" && d.name == old.name || d.text == old.text && !slices.Contains(before, d)
 		}
-		isDeleted := !slices.ContainsFunc(after, isSuccessor) && (!hasNewText || old.file[0] == 'k')
+		isDeleted := !slices.ContainsFunc(after, isSuccessor) && !hasNewText
 		if !isDeleted && (len(flags) == 0 || result.Report.Dropped == 0) {
 			l.T.Fatalf("%s has lost its label without a word", old.id)
 		}

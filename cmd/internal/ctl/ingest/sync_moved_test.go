@@ -275,6 +275,28 @@ func movedTextScenarios(isUpload bool, run func(name string, test func(f *folder
 		})
 	}
 
+	for name, text := range map[string]string{"x.md": salaries + " alone", "t.csv": tableOf("one", salaries+" alone")} {
+		run("a row with an id is edited and moves to "+name, func(f *foldertest.Folder) {
+			f.Write("k.csv", ids+"1,"+salaries+"\n2,two\n", "t.csv", tableOf("one"))
+			succeed(f, "--sync")
+			label(f, "1")
+			f.Write("k.csv", ids+"2,two\n", name, text)
+			wantQuestion(f, 1, "1")
+			wantDropped(f, 1, "--sync")
+			f.WantField("tag", "")
+			f.Has("alone", 1)
+		})
+	}
+
+	run("a row with an id moves to another table while a note arrives", func(f *foldertest.Folder) {
+		f.Write("k.csv", ids+"1,one\n2,two\n", "l.csv", ids+"3,three\n")
+		succeed(f, "--sync")
+		label(f, "1")
+		f.Write("k.csv", ids+"2,two\n", "l.csv", ids+"3,three\n1,edited\n", "new.md", "New")
+		succeed(f, "--sync")
+		f.WantField("tag", `1="1"`)
+	})
+
 	for name, rest := range map[string]string{"changed": ids + "1,one\n", "missing": ""} {
 		run("a row of a "+name+" table waits for its refused file despite the option", func(f *foldertest.Folder) {
 			f.Write("a.csv", ids+"1,one\n2,two\n", "n.md", "Note")
