@@ -87,11 +87,11 @@ type entry struct {
 func (a *attempt) compare(ctx context.Context) error {
 	a.own = a.byFile[a.file.Name].documents()
 	a.place = a.placeOf(a.file.Name, a.own)
-	for mayFindMore := true; ; mayFindMore = false {
-		if err := a.compareAll(ctx, mayFindMore); !errors.Is(err, errMoreFound) {
-			return err
-		}
+	err := a.compareAll(ctx, true)
+	if errors.Is(err, errMoreFound) {
+		return a.compareAll(ctx, false)
 	}
+	return err
 }
 
 // placeOf returns the place of a file that has these stored documents.

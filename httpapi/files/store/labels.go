@@ -211,14 +211,12 @@ func (a *attempt) mark(ctx context.Context) error {
 	}
 	for n, some := range slices.Collect(slices.Chunk(changed, maxPieceDocuments)) {
 		step := Step{Name: a.stepName("mark", n), IsBookkeeping: true}
-		byKey := map[string]*stored{}
 		for _, d := range some {
 			var left any // null removes the mark
 			if a.left[d] != "" {
 				left = a.left[d]
 			}
 			step.Changes = append(step.Changes, d.patch(map[string]any{OriginField: map[string]any{"left": left}}))
-			byKey[d.key] = d
 		}
 		outcome, err := a.Collection.Write(ctx, step)
 		switch {
@@ -231,8 +229,8 @@ func (a *attempt) mark(ctx context.Context) error {
 		}
 		a.hasMarked = true
 		// The later writes need the new revisions. If a user has changed the labels meanwhile, those writes must fail.
-		err = a.read(ctx, slices.Collect(maps.Keys(byKey)), false, func(doc *Document) {
-			d, now := byKey[doc.Key], newStored(doc)
+		err = a.reread(ctx, some, false, func(d *stored, doc *Document) {
+			now := newStored(doc)
 			d.left = a.left[d]
 			if now.doc == d.doc && haveSameLabels(d, now) {
 				d.revision = now.revision

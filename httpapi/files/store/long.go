@@ -117,13 +117,8 @@ func (a *attempt) forecast(ctx context.Context, parts []*entry, deleted []*store
 		return nil, err
 	}
 	var documents, bytes int64 // what the writes so far add
-	var keys []string
-	for _, d := range deleted {
-		if a.isOneOwner(d.owner, owner) {
-			keys = append(keys, d.key)
-		}
-	}
-	err = a.read(ctx, keys, true, func(doc *Document) {
+	deleted = slices.DeleteFunc(slices.Clone(deleted), func(d *stored) bool { return !a.isOneOwner(d.owner, owner) })
+	err = a.reread(ctx, deleted, true, func(_ *stored, doc *Document) {
 		documents--
 		bytes -= quotaBytes(snippet.DocumentID(doc.Key), doc.Title, doc.Metadata, doc.Texts)
 	})

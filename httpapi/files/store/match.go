@@ -286,55 +286,51 @@ func (m *matcher) bindByID(r *arrival, c clue) {
 	}
 }
 
-// search is one pass that looks for the predecessors of some arrivals.
-type search struct {
-	files []*storedFile
-	clue  clue
-	// seeks selects the arrivals, and accepts the candidates. A nil function selects all.
-	seeks   func(*arrival) bool
-	accepts func(*stored) bool
-}
-
 // matchEqual applies rule 2, and rule 1 to the rows that come from other files.
 func (m *matcher) matchEqual(ctx context.Context) error {
 	own := []*storedFile{m.ownFile}
 	numbered := func(r *arrival) bool { return r.isNumbered }
 	keyed := func(r *arrival) bool { return r.hasOwnID }
-	m.follow(search{own, sameDocument | sameOwner, numbered, nil})
+	m.follow(own, sameDocument|sameOwner, numbered, nil)
 	// The same bytes have the same cells, whatever the options. Without an origin, cells can't be told from labels.
-	m.follow(search{own, sameText | sameOwner, numbered, func(d *stored) bool { return m.hasSameBytes || d.File == "" }})
-	m.follow(search{m.others, sameID | sameDocument | sameOwner, keyed, nil})
-	m.follow(search{m.others, sameID | sameOwner, func(r *arrival) bool { return r.hasOwnID && !r.hasPredecessor }, nil})
+	m.follow(own, sameText|sameOwner, numbered, func(d *stored) bool { return m.hasSameBytes || d.File == "" })
+	m.follow(m.others, sameID|sameDocument|sameOwner, keyed, nil)
+	m.follow(m.others, sameID|sameOwner, func(r *arrival) bool { return r.hasOwnID && !r.hasPredecessor }, nil)
 	m.followEqual(own, sameDocument)
 	m.followEqual(m.others, sameDocument)
 	if giver := m.file.Handover.giver; giver != "" {
 		isGivers := func(d *stored) bool { return d.File == giver }
-		m.follow(search{m.others, sameText | sameOwner, nil, isGivers})
+		m.follow(m.others, sameText|sameOwner, nil, isGivers)
 		// An earlier reader may have made another text of the same bytes.
-		m.follow(search{m.others, sameSuffix | sameOwner, func(r *arrival) bool { return !r.isNumbered }, isGivers})
+		m.follow(m.others, sameSuffix|sameOwner, func(r *arrival) bool { return !r.isNumbered }, isGivers)
 	}
-	ownCells, otherCells, err := m.readCells(ctx)
-	m.followEqual([]*storedFile{ownCells}, sameText|sameCells)
-	m.followEqual([]*storedFile{otherCells}, sameText|sameCells)
+	docs, err := m.readCells(ctx)
+	var ownCells, otherCells storedFile
+	for _, d := range docs {
+		if m.isOwn[d] {
+			ownCells.docs = append(ownCells.docs, d)
+		} else {
+			otherCells.docs = append(otherCells.docs, d)
+		}
+	}
+	m.followEqual([]*storedFile{&ownCells}, sameText|sameCells)
+	m.followEqual([]*storedFile{&otherCells}, sameText|sameCells)
 	return err
 }
 
 // followEqual is follow for a clue that shows equality. An id is a cell too, so rows with different ids aren't equal.
 func (m *matcher) followEqual(files []*storedFile, c clue) {
-	m.follow(search{files, c | sameOwner, func(r *arrival) bool { return !r.hasOwnID }, nil})
-	m.follow(search{files, c | sameOwner, func(r *arrival) bool { return r.hasOwnID }, func(d *stored) bool {
+	m.follow(files, c|sameOwner, func(r *arrival) bool { return !r.hasOwnID }, nil)
+	m.follow(files, c|sameOwner, func(r *arrival) bool { return r.hasOwnID }, func(d *stored) bool {
 		return !m.hasOwnID(d)
-	}})
+	})
 }
 
 // readCells prepares the comparison of cells, which is needed because Origin.Doc also covers a file's path and the
 // caller's metadata. For each text that an unsettled arrival shares with a labelled candidate, it hashes the cells of
 // all arrivals and candidates with that text. It returns those candidates.
-func (m *matcher) readCells(ctx context.Context) (own, others *storedFile, _ error) {
-	own, others = &storedFile{}, &storedFile{}
+func (m *matcher) readCells(ctx context.Context) (docs []*stored, _ error) {
 	isWanted := map[string]bool{} // by text
-	byKey := map[string]*stored{}
-	var keys []string
 	for _, r := range m.all {
 		if _, isSeen := isWanted[r.text]; isSeen || r.isSettled {
 			continue
@@ -345,19 +341,12 @@ func (m *matcher) readCells(ctx context.Context) (own, others *storedFile, _ err
 		if len(found) > 0 {
 			isWanted[r.text] = slices.ContainsFunc(found, hasLabels)
 		}
-		for i := 0; isWanted[r.text] && i < len(found); i++ {
-			d := found[i]
-			byKey[d.key] = d
-			keys = append(keys, d.key)
-			if m.isOwn[d] {
-				own.docs = append(own.docs, d)
-			} else {
-				others.docs = append(others.docs, d)
-			}
+		if isWanted[r.text] {
+			docs = append(docs, found...)
 		}
 	}
-	if len(keys) == 0 {
-		return own, others, nil
+	if len(docs) == 0 {
+		return nil, nil
 	}
 	position := 0
 	for doc, err := range m.file.Documents {
@@ -366,8 +355,7 @@ func (m *matcher) readCells(ctx context.Context) (own, others *storedFile, _ err
 		}
 		position++
 	}
-	return own, others, m.read(ctx, keys, true, func(doc *Document) {
-		d := byKey[doc.Key]
+	return docs, m.reread(ctx, docs, true, func(d *stored, doc *Document) {
 		d.cells = m.hashCells(m.traitsOf(d).id, doc.Title, doc.Metadata, doc.Texts, d.added.certain())
 	})
 }
@@ -380,7 +368,8 @@ func (m *matcher) isCandidate(d *stored) bool {
 }
 
 // follow binds arrivals to the candidates that have a clue in common with them. Equal ones are paired in their order.
-func (m *matcher) follow(s search) {
+// seeks selects the arrivals, and accepts selects the candidates. A nil function selects all.
+func (m *matcher) follow(files []*storedFile, c clue, seeks func(*arrival) bool, accepts func(*stored) bool) {
 	type equals struct {
 		docs  []*stored
 		taken int
@@ -388,19 +377,19 @@ func (m *matcher) follow(s search) {
 	groups := map[uint64]*equals{}
 	h := &m.file.Handover
 	for _, r := range m.all {
-		if r.isSettled || s.seeks != nil && !s.seeks(r) {
+		if r.isSettled || seeks != nil && !seeks(r) {
 			continue
 		}
-		g := groups[r.hash(s.clue)]
+		g := groups[r.hash(c)]
 		if g == nil {
-			found := m.findIn(s.files, s.clue, r.traits)
+			found := m.findIn(files, c, r.traits)
 			if found == nil {
 				continue
 			}
 			g = &equals{docs: slices.DeleteFunc(found, func(d *stored) bool {
-				return !m.isCandidate(d) || s.accepts != nil && !s.accepts(d)
+				return !m.isCandidate(d) || accepts != nil && !accepts(d)
 			})}
-			groups[r.hash(s.clue)] = g
+			groups[r.hash(c)] = g
 		}
 		if len(g.docs) == 0 {
 			continue
@@ -414,7 +403,7 @@ func (m *matcher) follow(s search) {
 		g.taken++
 		isReplaced := m.isOwn[d] && !m.isFree(d) || !m.isOwn[d] && d.left == leftReplaced
 		// An id that several tables use doesn't identify a row outside its own table.
-		isOnlyNamesake := s.clue == sameID|sameOwner && h.hasCommonIDs && d.File != h.giver
+		isOnlyNamesake := c == sameID|sameOwner && h.hasCommonIDs && d.File != h.giver
 		if isReplaced || isOnlyNamesake || hasLabels(d) && len(r.labelled) > 0 && !haveSameLabels(d, r.labelled[0]) {
 			m.contest(append(r.labelled, d))
 		}
@@ -447,9 +436,9 @@ func (m *matcher) matchUnlabelled() {
 	open := slices.DeleteFunc(slices.Clone(m.all), func(r *arrival) bool { return r.isSettled || r.hasPredecessor })
 	unlabelled := func(d *stored) bool { return !hasLabels(d) }
 	numbered := func(r *arrival) bool { return r.isNumbered }
-	m.follow(search{own, sameText | sameOwner, numbered, unlabelled})
-	m.follow(search{m.others, sameText | sameOwner, func(r *arrival) bool { return !r.hasPredecessor }, unlabelled})
-	m.follow(search{own, sameText, numbered, unlabelled}) // the row has got another owner
+	m.follow(own, sameText|sameOwner, numbered, unlabelled)
+	m.follow(m.others, sameText|sameOwner, func(r *arrival) bool { return !r.hasPredecessor }, unlabelled)
+	m.follow(own, sameText, numbered, unlabelled) // the row has got another owner
 	// Such a row may just as well be the edit of a labelled row with the same text, so it counts as new then.
 	if !slices.ContainsFunc(open, func(r *arrival) bool { return r.isKnown }) {
 		return
