@@ -3,9 +3,7 @@ package store
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
-	"strings"
 
 	"github.com/snipdb/snipdb/httpapi/files"
 )
@@ -50,10 +48,7 @@ func (s *Source) StoreAll(
 			err = s.storeSome(ctx, p.byFile, again, open, done)
 		}
 	}
-	maps.DeleteFunc(p.Missing, func(name string, _ uint64) bool { // that saves the second plan
-		file, isRows := strings.CutSuffix(name, goneRows)
-		return isRows && len(p.byFile[file].gone()) == 0
-	})
+	p.pruneGoneRows()
 	return err
 }
 

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,19 +15,6 @@ import (
 //  3. Otherwise the import asks. It refuses a file that brings a new text while a labelled document is about to be
 //     deleted, and a file for which rules 1 and 2 give several answers.
 //  4. Source.DropAdded answers that question: the file is stored without those labels.
-//
-// The plan knows which files are missing, but not which rows a changed table has lost, because a node sees one file at
-// a time. So the changed files with labels get a first visit, the survey, which sets Origin.Left on each labelled
-// document that the file no longer contains. The other files find those documents by that mark, and take them or ask.
-// DeleteMissing deletes the ones that are still marked as gone after all files are stored.
-
-// The values of Origin.Left.
-const (
-	// leftGone marks a document that is to be deleted, and leftStale one that only a sync would delete.
-	leftGone, leftStale = "gone", "stale"
-	// leftReplaced marks a document whose file now contains another text, while its former text is in another file.
-	leftReplaced = "replaced"
-)
 
 // maxNamed is how many documents a message names.
 const maxNamed = 10
@@ -199,60 +185,4 @@ func (a *attempt) askAboutOthers(s *survey) (asked []*stored) {
 		}
 	}
 	return asked
-}
-
-// mark brings Origin.Left of the file's documents up to date, for the files that are stored after it.
-func (a *attempt) mark(ctx context.Context) error {
-	var changed []*stored
-	for _, d := range a.own {
-		if a.left[d] != d.left && hasLabels(d) && d.File != "" {
-			changed = append(changed, d)
-		}
-	}
-	for n, some := range slices.Collect(slices.Chunk(changed, maxPieceDocuments)) {
-		step := Step{Name: a.stepName("mark", n), IsBookkeeping: true}
-		for _, d := range some {
-			var left any // null removes the mark
-			if a.left[d] != "" {
-				left = a.left[d]
-			}
-			step.Changes = append(step.Changes, d.patch(map[string]any{OriginField: map[string]any{"left": left}}))
-		}
-		outcome, err := a.Collection.Write(ctx, step)
-		switch {
-		case err != nil:
-			return err
-		case outcome.Refusal.isOutdated() && a.number < maxAttempts:
-			return errOutdated
-		case outcome.Refusal != nil:
-			return &FileError{fmt.Errorf("mark the labelled documents that it lacks: %w", outcome.Refusal.Err)}
-		}
-		a.hasMarked = true
-		// The later writes need the new revisions. If a user has changed the labels meanwhile, those writes must fail.
-		err = a.reread(ctx, some, false, func(d *stored, doc *Document) {
-			now := newStored(doc)
-			d.left = a.left[d]
-			if now.doc == d.doc && haveSameLabels(d, now) {
-				d.revision = now.revision
-			}
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// markedIn returns the labelled documents that have Origin.Left.
-func markedIn(byFile map[string]*storedFile) *storedFile {
-	marked := &storedFile{}
-	for _, f := range byFile {
-		for _, d := range f.labelled() {
-			if d.left != "" {
-				marked.docs = append(marked.docs, d)
-			}
-		}
-	}
-	slices.SortFunc(marked.docs, func(x, y *stored) int { return strings.Compare(x.key, y.key) })
-	return marked
 }
