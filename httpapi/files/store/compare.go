@@ -138,11 +138,11 @@ func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
 	if err := a.match(ctx); err != nil {
 		return err
 	}
-	s := survey{
+	f := findings{
 		seen: map[uint64]seenKey{}, emptied: map[string]bool{}, stems: map[string]bool{}, last: -1,
 		hasNewID: map[snippet.Owner]bool{}, hasNewText: map[snippet.Owner]bool{}, rowTexts: map[uint64]bool{},
 	}
-	for piece, err := range a.pieces(s.addUnreadable) {
+	for piece, err := range a.pieces(f.addUnreadable) {
 		if err == nil {
 			err = a.lookUp(ctx, piece.entries, mayFindMore)
 		}
@@ -151,14 +151,14 @@ func (a *attempt) compareAll(ctx context.Context, mayFindMore bool) error {
 		}
 		for _, e := range piece.entries {
 			a.resolve(e)
-			a.note(e, &s)
-			a.noteLabels(e, &s)
+			a.note(e, &f)
+			a.noteLabels(e, &f)
 		}
 	}
 	a.Stale = 0
 	if !a.isUnchanged { // a new parser might have made other documents of an unchanged file
-		a.conclude(&s)
-		a.ask(&s)
+		a.conclude(&f)
+		a.ask(&f)
 	}
 	return nil
 }
@@ -288,7 +288,7 @@ func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error)
 	isElsewhere := a.isElsewhere(d, a.file.Name)
 	isReplaced := a.Replace && a.isNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
 	switch {
-	case isElsewhere || isReplaced || a.has(d) && d.File == a.file.Name:
+	case isElsewhere || isReplaced || a.includes(d) && d.File == a.file.Name:
 		there := Source{Collection: a.Collection, Name: d.Folder, Options: a.Options, OwnersToken: a.OwnersToken}
 		byFile, err := there.list(ctx, selection{whole: []string{d.File}})
 		if err != nil {
@@ -310,7 +310,7 @@ func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error)
 // judge decides about a stored document that has the id of an entry (S1). It adds the document to a.holders, or gives
 // the entry another id, or refuses the file, or leaves the decision to isContainedIn.
 func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
-	isInSource := a.has(d) || a.isCallers(d) && d.Folder == a.place.Folder && a.place.File != a.file.Name
+	isInSource := a.includes(d) || a.isCallers(d) && d.Folder == a.place.Folder && a.place.File != a.file.Name
 	isOthers := !a.isOneOwner(d.owner, e.owner)
 	isEarlierVersion := isInSource && d.File == a.place.File || a.isEarlierUpload(d, a.file.Name) && !isOthers
 	switch {
@@ -351,8 +351,8 @@ func isContainedIn(held *Document, doc *files.Document) bool {
 	return !hasOtherTitle && textHash(held.Texts) == textHash(doc.Texts())
 }
 
-// survey is what the first pass collects about the file as a whole.
-type survey struct {
+// findings is what the first pass collects about the file as a whole.
+type findings struct {
 	seen  map[uint64]seenKey
 	tally tally
 	// last is the position of the last document with an origin, or -1.
@@ -381,22 +381,22 @@ type seenKey struct {
 
 var seed = maphash.MakeSeed()
 
-func (s *survey) addUnreadable(e *entry, err error) error {
+func (f *findings) addUnreadable(e *entry, err error) error {
 	if _, isFatal := errors.AsType[*FileError](err); isFatal {
 		return err
 	}
-	s.unreadable++
+	f.unreadable++
 	if !e.parsed.HasNoText {
-		s.damaged++
-	} else if len(s.emptied) < maxSeenKeys {
-		s.emptied[e.parsed.First.ID] = true
+		f.damaged++
+	} else if len(f.emptied) < maxSeenKeys {
+		f.emptied[e.parsed.First.ID] = true
 	}
 	return nil
 }
 
-// note adds an entry to the survey.
-func (a *attempt) note(e *entry, s *survey) {
-	s.documents++
+// note adds an entry to the findings.
+func (a *attempt) note(e *entry, f *findings) {
+	f.documents++
 	now := seenKey{position: e.position, owner: maphash.Comparable(seed, e.owner)}
 	if !a.isVerbatim(e) {
 		now.term = termOf(e.id, e.hash)
@@ -404,19 +404,19 @@ func (a *attempt) note(e *entry, s *survey) {
 	takesSum := false
 	if key := maphash.String(seed, e.key); a.isNumbered(e.parsed) {
 		stem, _ := splitNumber(e.parsed.First.ID)
-		s.stems[stem] = true
-	} else if first, isRepeated := s.seen[key]; isRepeated && first.owner != now.owner {
+		f.stems[stem] = true
+	} else if first, isRepeated := f.seen[key]; isRepeated && first.owner != now.owner {
 		a.repeated[e.position] = fmt.Errorf("an earlier document of the file has this id and another owner; " +
 			"use a collection with ids per owner")
-		s.unreadable++
+		f.unreadable++
 		return
-	} else if isRepeated || len(s.seen) < maxSeenKeys {
+	} else if isRepeated || len(f.seen) < maxSeenKeys {
 		if isRepeated { // as in the HTTP API, the last line wins
 			a.repeated[first.position] = nil
-			s.tally -= first.term
+			f.tally -= first.term
 			takesSum = a.sumAt == first.position
 		}
-		s.seen[key] = now
+		f.seen[key] = now
 	}
 	if e.former != nil {
 		a.claimed[e.former] = true
@@ -424,20 +424,20 @@ func (a *attempt) note(e *entry, s *survey) {
 	if a.isVerbatim(e) {
 		return
 	}
-	s.tally += now.term
-	s.last = e.position
+	f.tally += now.term
+	f.last = e.position
 	if takesSum || !e.isCurrent || a.needsOrigin(e) {
 		a.sumAt = e.position
 	}
 }
 
 // conclude finds the stale documents, and decides which document gets Origin.Sum.
-func (a *attempt) conclude(s *survey) {
+func (a *attempt) conclude(f *findings) {
 	isForced := a.file.Handover.isForced
-	a.IsSkipped = s.documents+s.unreadable == 0 && len(a.own) > 0 && !isForced && !a.isEmptied()
+	a.IsSkipped = f.documents+f.unreadable == 0 && len(a.own) > 0 && !isForced && !a.isEmptied()
 	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
 	// the text is probably wrong.
-	isInDoubt := s.damaged > 0 || a.IsSkipped || s.documents == 0 && (s.unreadable > 0 || !a.Sync)
+	isInDoubt := f.damaged > 0 || a.IsSkipped || f.documents == 0 && (f.unreadable > 0 || !a.Sync)
 	// An upload without a source was an earlier version of a folder's file only if they share an id.
 	isGuessRight := slices.ContainsFunc(a.own, func(d *stored) bool { return d.isGuessed && a.claimed[d] })
 	for _, d := range a.own {
@@ -449,10 +449,10 @@ func (a *attempt) conclude(s *survey) {
 		}
 		id := a.ownID(d.plainID(), d.File)
 		stem, number := splitNumber(id)
-		isNamed := a.isNamedAfter(d.plainID(), d.File) || number > 0 && s.stems[stem]
+		isNamed := a.isNamedAfter(d.plainID(), d.File) || number > 0 && f.stems[stem]
 		// Without a sync, a row with an id of its own stays, because monthly files may share a name.
-		isObsolete := a.Sync || isNamed || s.emptied[id]
-		if hasLabels(d) && a.successors[d] == nil && (s.documents > 0 || !isInDoubt) {
+		isObsolete := a.Sync || isNamed || f.emptied[id]
+		if hasLabels(d) && a.successors[d] == nil && (f.documents > 0 || !isInDoubt) {
 			a.left[d] = leftStale
 			if isObsolete {
 				a.left[d] = leftGone
@@ -465,13 +465,13 @@ func (a *attempt) conclude(s *survey) {
 			a.stale = append(a.stale, d)
 		}
 	}
-	if s.unreadable > 0 || s.last < 0 { // the next import reports the failures again
+	if f.unreadable > 0 || f.last < 0 { // the next import reports the failures again
 		return
 	}
-	a.sum = a.version(a.file.Name, a.file.SHA256()) + s.tally.String()
+	a.sum = a.version(a.file.Name, a.file.SHA256()) + f.tally.String()
 	hasSum := func(d *stored) bool { return a.claimed[d] && d.sum == a.sum }
 	if a.sumAt < 0 && !slices.ContainsFunc(a.own, hasSum) {
-		a.sumAt = s.last
+		a.sumAt = f.last
 	}
 }
 

@@ -46,19 +46,19 @@ func quoteIDs(ids []string, hasMore bool) string {
 	return strings.Join(quoted, ", ")
 }
 
-func hasLabels(d *stored) bool { return d.added != nil }
+func hasLabels(d *stored) bool { return d.labels != nil }
 
-func haveSameLabels(x, y *stored) bool { return x == y || x.added.String() == y.added.String() }
+func haveSameLabels(x, y *stored) bool { return x == y || x.labels.String() == y.labels.String() }
 
 // labelsFor returns the labels that an entry gets from its predecessors other than except.
-func (a *attempt) labelsFor(e *entry, except *stored) (added *additions) {
+func (a *attempt) labelsFor(e *entry, except *stored) (added *labels) {
 	for _, d := range a.labelledPredecessors(e) {
 		switch {
 		case d == except || a.contested[d]:
 		case d.File == a.file.Handover.giver: // the same bytes have the same fields, so a user has added the others
-			added = added.merge(d.added)
+			added = added.merge(d.labels)
 		default:
-			added = added.merge(d.added.certain())
+			added = added.merge(d.labels.certain())
 		}
 	}
 	return added
@@ -87,22 +87,22 @@ func (a *attempt) labelledPredecessors(e *entry) (docs []*stored) {
 	return docs
 }
 
-// noteLabels adds to the survey what rule 3 must know of an entry.
-func (a *attempt) noteLabels(e *entry, s *survey) {
+// noteLabels adds to the findings what rule 3 must know of an entry.
+func (a *attempt) noteLabels(e *entry, f *findings) {
 	// match hasn't seen a row that the listing lacks, and a row's number says nothing about its text.
 	if d := e.former; d != nil && d.isUnlisted && hasLabels(d) && !a.isForeign[d] && !e.isCurrent &&
 		a.isNumbered(e.parsed) && d.text != textHash(e.parsed.Texts()) {
 		a.contested[d] = true
 	}
 	for _, d := range a.labelledPredecessors(e) {
-		if !e.isCurrent && d.File != a.file.Handover.giver && d.added.isDoubtLostIn(e.parsed) {
-			s.doubted = append(s.doubted, d)
+		if !e.isCurrent && d.File != a.file.Handover.giver && d.labels.isDoubtLostIn(e.parsed) {
+			f.doubted = append(f.doubted, d)
 		}
 	}
 	isNew := e.former == nil
 	if r := e.arrival; r != nil {
 		if r.hasOwnID && !r.isSettled && !e.isCurrent {
-			s.rowTexts[r.hash(sameText|sameOwner)] = true
+			f.rowTexts[r.hash(sameText|sameOwner)] = true
 		}
 		isNew = !r.isKnown && (isNew || r.isNumbered)
 	}
@@ -110,34 +110,34 @@ func (a *attempt) noteLabels(e *entry, s *survey) {
 		return // a text that has grown by a continuation is only edited
 	}
 	if a.bringsOwnID(e.parsed) {
-		s.hasNewID[a.comparedOwner(e.owner)] = true
+		f.hasNewID[a.comparedOwner(e.owner)] = true
 	} else {
-		s.hasNewText[a.comparedOwner(e.owner)] = true
+		f.hasNewText[a.comparedOwner(e.owner)] = true
 	}
 }
 
 // mayHaveNewVersion reports whether the file may contain an edited version of a labelled document that is going.
-func (a *attempt) mayHaveNewVersion(d *stored, s *survey) bool {
+func (a *attempt) mayHaveNewVersion(d *stored, f *findings) bool {
 	owner := a.comparedOwner(d.owner)
 	switch {
-	case s.hasNewText[owner]:
+	case f.hasNewText[owner]:
 		return true
-	case s.rowTexts[a.traitsOf(d).hash(sameText|sameOwner)]: // the row may just have been given another id
+	case f.rowTexts[a.traitsOf(d).hash(sameText|sameOwner)]: // the row may just have been given another id
 		return true
 	case a.hasOwnID(d): // a row with another id and another text is another row
 		return false
 	}
 	// The file may be d's table, now with ids. If it is another stored table, a new id is an ordinary insert.
-	return s.hasNewID[owner] && (a.isOwn[d] || len(a.own) == 0)
+	return f.hasNewID[owner] && (a.isOwn[d] || len(a.own) == 0)
 }
 
 // ask applies rules 3 and 4. It sets a.question, or counts the documents whose labels are dropped.
-func (a *attempt) ask(s *survey) {
+func (a *attempt) ask(f *findings) {
 	h := &a.file.Handover
-	asked := slices.Concat(s.doubted, slices.Collect(maps.Keys(a.contested)))
+	asked := slices.Concat(f.doubted, slices.Collect(maps.Keys(a.contested)))
 	for _, d := range a.own {
 		// If the file has an heir, its former texts are all there, so the heir asks about them.
-		if a.left[d] == leftGone && h.heir == "" && !a.contested[d] && a.mayHaveNewVersion(d, s) {
+		if a.left[d] == leftGone && h.heir == "" && !a.contested[d] && a.mayHaveNewVersion(d, f) {
 			asked = append(asked, d)
 		}
 	}
@@ -150,9 +150,9 @@ func (a *attempt) ask(s *survey) {
 		}
 		return
 	}
-	asked = append(asked, a.askAboutOthers(s)...)
+	asked = append(asked, a.askAboutOthers(f)...)
 	// A file that might come from any missing one must also ask about those that its handover had no room to name.
-	hasMore := a.Sync && h.isIncomplete && (len(s.hasNewText) > 0 || len(s.hasNewID) > 0 && len(a.own) == 0)
+	hasMore := a.Sync && h.isIncomplete && (len(f.hasNewText) > 0 || len(f.hasNewID) > 0 && len(a.own) == 0)
 	if len(asked) == 0 && !hasMore {
 		return
 	}
@@ -167,8 +167,8 @@ func (a *attempt) ask(s *survey) {
 
 // askAboutOthers returns the labelled documents of other files that are going, and may have a new version in this
 // file. It stops once there are more than a message names.
-func (a *attempt) askAboutOthers(s *survey) (asked []*stored) {
-	if len(s.hasNewText)+len(s.hasNewID)+len(s.rowTexts) == 0 {
+func (a *attempt) askAboutOthers(f *findings) (asked []*stored) {
+	if len(f.hasNewText)+len(f.hasNewID)+len(f.rowTexts) == 0 {
 		return nil
 	}
 	giver := a.file.Handover.giver
@@ -176,7 +176,7 @@ func (a *attempt) askAboutOthers(s *survey) (asked []*stored) {
 		for _, d := range other.labelled() {
 			isGoing := d.left == leftGone || other != a.marked && (a.Sync || isParked(d.File))
 			mayBeHere := giver == "" || giver == d.File // a renamed file contains only the texts of its giver
-			if isGoing && mayBeHere && a.successors[d] == nil && !a.contested[d] && a.mayHaveNewVersion(d, s) {
+			if isGoing && mayBeHere && a.successors[d] == nil && !a.contested[d] && a.mayHaveNewVersion(d, f) {
 				asked = append(asked, d)
 			}
 			if len(asked) > maxNamed {

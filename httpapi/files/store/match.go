@@ -244,7 +244,7 @@ func (m *matcher) bind(r *arrival, d *stored, isEqual bool) {
 	// A file that was stored by itself is new to its folder, where it may be a renamed one.
 	r.isSettled = isEqual && (d.isTracked() || !m.Options.InFolder)
 	r.hasPredecessor, r.isKnown = true, true
-	if stem, _ := splitNumber(r.id); r.isNumbered && m.tables[stem].has(d) {
+	if stem, _ := splitNumber(r.id); r.isNumbered && m.tables[stem].contains(d) {
 		r.former = d
 	}
 }
@@ -356,7 +356,7 @@ func (m *matcher) readCells(ctx context.Context) (docs []*stored, _ error) {
 		position++
 	}
 	return docs, m.reread(ctx, docs, true, func(d *stored, doc *Document) {
-		d.cells = m.hashCells(m.traitsOf(d).id, doc.Title, doc.Metadata, doc.Texts, d.added.certain())
+		d.cells = m.hashCells(m.traitsOf(d).id, doc.Title, doc.Metadata, doc.Texts, d.labels.certain())
 	})
 }
 

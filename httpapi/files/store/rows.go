@@ -72,7 +72,7 @@ type table struct {
 	rows    []*arrival
 }
 
-func (t *table) has(d *stored) (found bool) {
+func (t *table) contains(d *stored) (found bool) {
 	if t != nil {
 		_, found = t.index[d]
 	}
