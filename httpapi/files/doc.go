@@ -2,8 +2,8 @@
 // packages build on it:
 //
 //   - sandbox runs the importer in a child process, for files that are uploaded to a node.
-//   - store stores documents that need several writes, for uploads and for snipctl.
-//   - cmd/internal/ctl/ingest is snipctl import, which calls files and store, and syncs folders.
+//   - store decides what a file writes and deletes, for uploads and for snipctl.
+//   - cmd/internal/ctl/ingest is snipctl import, which calls files and store.
 //
 // Open, Stream and ReadFile decompress the input and detect its file format. The reader for that format yields records,
 // each either a set of named fields or a text. The id, the title and the text are then picked from the fields, and the

@@ -16,7 +16,7 @@ import (
 	"github.com/snipdb/snipdb/storage/snippet"
 )
 
-// maxSeenKeys bounds the memory for finding the ids that a file has twice. Beyond it, a repeated id fails its write.
+// maxSeenKeys bounds the memory for finding ids that occur twice in a file. Beyond it, a repeated id fails its write.
 const maxSeenKeys = 1 << 20
 
 // errMoreFound restarts the first pass, because it has found documents of the file that the listing lacked.
@@ -26,7 +26,7 @@ var errMoreFound = errors.New("the file has further documents")
 type comparison struct {
 	// place is what the file's documents have in common.
 	place Place
-	// own has the stored documents of the file's earlier version.
+	// own lists the stored documents of the file's earlier version.
 	own   []*stored
 	isOwn map[*stored]bool
 	// holders maps the key that the parser gives to a document to the stored document that it may replace.
@@ -36,13 +36,14 @@ type comparison struct {
 	// qualified is the set of keys that other files of the folder use. This file's rows get the id PATH#ID instead.
 	qualified map[string]bool
 	matching
-	// repeated has the positions to leave out because their id occurs twice. The error is nil if a later line wins.
+	// repeated maps the positions that are left out, because their id occurs twice, to the error to report. That error
+	// is nil if a later line simply wins.
 	repeated map[int]error
 
-	// claimed has the stored documents that have a successor, and stale the others of own that are to be deleted.
+	// claimed is the set of stored documents that an entry replaces or keeps. stale lists those that are to be deleted.
 	claimed map[*stored]bool
 	stale   []*stored
-	// left has the value that Origin.Left should have, for the labelled documents of own.
+	// left maps the labelled documents in own to the value that their Origin.Left should get.
 	left map[*stored]string
 	// question is set if rule 3 in labels.go refuses the file. dropped counts the documents that lose labels instead.
 	question *LabelError
@@ -50,7 +51,7 @@ type comparison struct {
 	// hasSameBytes is set if the stored documents were made of the same bytes, and isUnchanged if the options and the
 	// reader were the same too. hasNewReader is set if only the reader differs.
 	hasSameBytes, isUnchanged, hasNewReader bool
-	// sum is for the document at the position sumAt.
+	// sum is the new Origin.Sum, and sumAt is the position of the document that gets it.
 	sum   string
 	sumAt int
 }
@@ -69,16 +70,16 @@ type entry struct {
 	former *stored
 	// arrival is nil if match hasn't sought a predecessor.
 	arrival *arrival
-	// isCurrent is set if former needs at most another origin.
+	// isCurrent is set if former is up to date, apart from its origin.
 	isCurrent bool
 
 	// changes store the document. The last one is about the document itself.
 	changes []Change
-	// canWait is set if they only bring the origin up to date, so that the document is stored even if they are refused.
+	// canWait is set if the changes only update the origin, so the document counts as stored even if they are refused.
 	canWait bool
-	// isReplacing is set if they replace another text, and isCorrected if a user may have corrected that text.
+	// isReplacing is set if the changes overwrite another text, and isCorrected if a user may have corrected that text.
 	isReplacing, isCorrected bool
-	// isRefused is set once the entry is taken out of its piece. refusal says why, while it waits for swap.
+	// isRefused is set once the entry is taken out of its piece. While the entry waits for swap, refusal says why.
 	isRefused bool
 	refusal   *Refusal
 }
@@ -100,7 +101,8 @@ func (s *Source) placeOf(file string, own []*stored) Place {
 	if s.Options.InFolder && s.Name != "" {
 		p.Source = strings.ToLower(shortHash(s.Name, 6))
 	}
-	// A file that is imported by itself stays in its folder's sync. Ids may end with the short name, so that stays too.
+	// A file that is imported by itself stays in its folder's sync. The source's short name is kept, because the ids of
+	// earlier releases may end with it.
 	for _, d := range own {
 		if d.isTracked() {
 			p.Source = d.Source
@@ -237,7 +239,7 @@ func (a *attempt) resolve(e *entry) {
 // isVerbatim reports whether a document is from an export that is imported unchanged, as by a put.
 func (a *attempt) isVerbatim(e *entry) bool { return e.parsed.Exported && !a.Sync }
 
-// lookUp judges the stored documents that have the ids of entries, and that the listing lacks.
+// lookUp reads the entries' ids that the listing lacks, and judges each document that it finds there.
 func (a *attempt) lookUp(ctx context.Context, entries []*entry, mayFindMore bool) error {
 	unknown := map[string]*entry{}
 	for _, e := range entries {
@@ -282,8 +284,9 @@ func (a *attempt) lookUp(ctx context.Context, entries []*entry, mayFindMore bool
 	return cmp.Or(err, conflict)
 }
 
-// findMore is called if the file has no documents in this source, and d has the id of e. If d belongs to an earlier
-// version of the file all the same, findMore takes over that version, and returns errMoreFound.
+// findMore handles a file for which the listing has no documents, although d is stored under the id of e. d may still
+// be from an earlier version of the file, such as one that was imported with another folder. findMore then makes that
+// version's documents the file's own, and returns errMoreFound.
 func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error) {
 	isElsewhere := a.isElsewhere(d, a.file.Name)
 	isReplaced := a.Replace && a.isNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
@@ -307,8 +310,8 @@ func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error)
 	return err
 }
 
-// judge decides about a stored document that has the id of an entry (S1). It adds the document to a.holders, or gives
-// the entry another id, or refuses the file, or leaves the decision to isContainedIn.
+// judge decides whether an entry may replace the stored document with its id (S1). It adds the document to a.holders,
+// or gives the entry another id, or refuses the file. If it returns mustBeEqual, isContainedIn decides.
 func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 	isInSource := a.includes(d) || a.isCallers(d) && d.Folder == a.place.Folder && a.place.File != a.file.Name
 	isOthers := !a.isOneOwner(d.owner, e.owner)
@@ -323,7 +326,7 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 		return false, nil
 	case a.Replace || a.isVerbatim(e):
 		a.isForeign[d] = true
-	case e.parsed.Exported: // a sync could never delete those of them that the export has lost meanwhile
+	case e.parsed.Exported: // a later sync couldn't tell which of the other stored documents to delete
 		return false, &FileError{&ConflictError{ID: d.id(), IsExport: true}}
 	case isOthers:
 		return false, &FileError{&ConflictError{ID: d.id(), IsOtherOwners: true}}
@@ -337,7 +340,7 @@ func (a *attempt) judge(e *entry, d *stored) (mustBeEqual bool, _ error) {
 	return false, nil
 }
 
-// isContainedIn reports whether a file's document has the text of a stored one, and contradicts nothing else of it.
+// isContainedIn reports whether a parsed document has a stored one's text, and contradicts none of its other values.
 func isContainedIn(held *Document, doc *files.Document) bool {
 	canonical, _ := snippet.CanonicalMetadata("metadata", doc.First.Metadata) // the write reports an error
 	heldCanonical, _ := snippet.CanonicalMetadata("metadata", held.Metadata)
@@ -358,21 +361,22 @@ type findings struct {
 	// last is the position of the last document with an origin, or -1.
 	last      int
 	documents int
-	// emptied has the ids of the records without a text, and unreadable counts those and all other failures.
+	// emptied is the set of ids of the records without a text. damaged counts the documents that can't be parsed, and
+	// unreadable counts all failures.
 	emptied             map[string]bool
 	unreadable, damaged int
-	// stems has the beginnings of the ids of numbered rows.
+	// stems is the set of prefixes in the ids of numbered rows, such as "faq.csv:".
 	stems map[string]bool
 	// hasNewID is set for an owner if the file brings a new row with an id of its own, and hasNewText if it brings any
 	// other new document. The keys come from comparedOwner.
 	hasNewID, hasNewText map[snippet.Owner]bool
 	// doubted lists the documents of earlier releases that would lose a field or an expiry that may be a label.
 	doubted []*stored
-	// rowTexts has a hash of the text and the owner of each new or changed row with its own id.
+	// rowTexts contains a hash of the text and the owner of each new or changed row with its own id.
 	rowTexts map[uint64]bool
 }
 
-// seenKey is the last document of the file that has a key.
+// seenKey describes the last document so far with a certain key.
 type seenKey struct {
 	position int
 	owner    uint64
@@ -438,7 +442,7 @@ func (a *attempt) conclude(f *findings) {
 	// A stale document may be the earlier version of one that can't be read. If no record has a text, the field for
 	// the text is probably wrong.
 	isInDoubt := f.damaged > 0 || a.IsSkipped || f.documents == 0 && (f.unreadable > 0 || !a.Sync)
-	// An upload without a source was an earlier version of a folder's file only if they share an id.
+	// An upload without a source counts as an earlier version of a folder's file only if the two share an id.
 	isGuessRight := slices.ContainsFunc(a.own, func(d *stored) bool { return d.isGuessed && a.claimed[d] })
 	for _, d := range a.own {
 		if a.claimed[d] && a.contested[d] && a.file.Handover.heir != "" {

@@ -8,16 +8,18 @@ import (
 	"github.com/snipdb/snipdb/httpapi/files"
 )
 
-// A read and a write for each file would take most of the time of a folder of notes. So small files are stored in
-// groups: each is compared as usual, but with a Collection that has read their ids in advance and collects their
-// changes. If two of them get in each other's way, a condition fails, and they are stored one by one.
+// One read and one write for each file would dominate the import of a folder of notes. So small files are stored in
+// groups. Each file is compared as usual, but against a collector, which has read all their ids in advance and gathers
+// their changes into one write. If two files change the same document, a condition fails, and the files are stored one
+// by one.
 
-// StoreAll stores the files of a plan. open returns a file without its Handover. done gets what Store would return,
-// and its error ends the run.
+// StoreAll stores the files of a plan. open returns a file, whose Handover StoreAll sets. done is called with the
+// result of each file, and an error from done ends the run.
 func (s *Source) StoreAll(
 	ctx context.Context, p *Plan, open func(Send) *File, done func(*File, Result, error) error,
 ) error {
-	// A file may be refused for a labelled document that a later file takes, so it gets a second try.
+	// A file may be refused because of a labelled document that a later file then takes over. So that refusal is
+	// postponed, and the file gets a second try if any other file was stored.
 	var again []Send
 	isAnyStored := false
 	postponed := map[string]func() error{}
@@ -180,7 +182,7 @@ func (g *group) storeTogether(ctx context.Context) (isStored bool, _ error) {
 // collector is a Collection that collects changes in place of writing them.
 type collector struct {
 	Collection
-	// known has the documents that were read in advance, without their texts. A free key has nil.
+	// known maps keys to the documents that were read in advance, without their texts. A free key maps to nil.
 	known   map[string]*Document
 	changes []Change
 }

@@ -21,7 +21,7 @@ const maxNamed = 10
 
 // LabelError is the cause of a FileError if rule 3 refuses the file.
 type LabelError struct {
-	// IDs are those of the first labelled documents, and HasMore is set if there may be further ones.
+	// IDs names up to maxNamed labelled documents. HasMore is set if there may be further ones.
 	IDs     []string
 	HasMore bool
 }
@@ -50,12 +50,12 @@ func hasLabels(d *stored) bool { return d.labels != nil }
 
 func haveSameLabels(x, y *stored) bool { return x == y || x.labels.String() == y.labels.String() }
 
-// labelsFor returns the labels that an entry gets from its predecessors other than except.
+// labelsFor merges the labels of an entry's predecessors. It leaves out contested predecessors, and the one in except.
 func (a *attempt) labelsFor(e *entry, except *stored) (added *labels) {
 	for _, d := range a.labelledPredecessors(e) {
 		switch {
 		case d == except || a.contested[d]:
-		case d.File == a.file.Handover.giver: // the same bytes have the same fields, so a user has added the others
+		case d.File == a.file.Handover.giver: // a rename changes no field, so any further field is a label
 			added = added.merge(d.labels)
 		default:
 			added = added.merge(d.labels.certain())
@@ -89,7 +89,8 @@ func (a *attempt) labelledPredecessors(e *entry) (docs []*stored) {
 
 // noteLabels adds to the findings what rule 3 must know of an entry.
 func (a *attempt) noteLabels(e *entry, f *findings) {
-	// match hasn't seen a row that the listing lacks, and a row's number says nothing about its text.
+	// The listing lacked this labelled row, so match couldn't compare its text. Its number alone is no reason to keep
+	// its labels.
 	if d := e.former; d != nil && d.isUnlisted && hasLabels(d) && !a.isForeign[d] && !e.isCurrent &&
 		a.isNumbered(e.parsed) && d.text != textHash(e.parsed.Texts()) {
 		a.contested[d] = true
@@ -107,7 +108,7 @@ func (a *attempt) noteLabels(e *entry, f *findings) {
 		isNew = !r.isKnown && (isNew || r.isNumbered)
 	}
 	if !isNew || a.isOneText(a.file.Name, a.own) && a.isNamedAfter(e.id, a.file.Name) && !a.isNumbered(e.parsed) {
-		return // a text that has grown by a continuation is only edited
+		return // a long text that gains a continuation is edited, not new
 	}
 	if a.bringsOwnID(e.parsed) {
 		f.hasNewID[a.comparedOwner(e.owner)] = true
@@ -136,13 +137,13 @@ func (a *attempt) ask(f *findings) {
 	h := &a.file.Handover
 	asked := slices.Concat(f.doubted, slices.Collect(maps.Keys(a.contested)))
 	for _, d := range a.own {
-		// If the file has an heir, its former texts are all there, so the heir asks about them.
+		// If the file was renamed, its heir contains all its former texts, and asks about them.
 		if a.left[d] == leftGone && h.heir == "" && !a.contested[d] && a.mayHaveNewVersion(d, f) {
 			asked = append(asked, d)
 		}
 	}
 	if a.DropAdded {
-		for _, d := range asked { // DeleteMissing counts the documents that it deletes
+		for _, d := range asked { // count only what this file overwrites or deletes; DeleteMissing counts the rest
 			isDonor := a.successors[d] != nil && a.successors[d].donor == d
 			if isDonor || a.claimed[d] || d.isUnlisted || a.isOwn[d] && !h.isShared {
 				a.dropped++

@@ -40,7 +40,8 @@ func (a *attempt) writeLong(ctx context.Context, p piece) error {
 	}
 	failure, err := a.forecast(ctx, order, nil)
 	if failure != nil && p.isLast && !a.hasFailures && len(a.stale) > 0 {
-		// A version with fewer parts may fit only if the stored one's last parts are deleted and its first ones shrink.
+		// A version with fewer parts may fit only if the stored version's last parts are deleted first, and the others
+		// are then written in order.
 		order = parts
 		if failure, err = a.forecast(ctx, order, a.stale); failure == nil && err == nil {
 			err = a.deleteStale(ctx, "room")

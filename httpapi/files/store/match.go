@@ -14,7 +14,8 @@ import (
 // the file's own documents, and those that its Handover offers. Only ids and equality count. We tried to match edited
 // texts by similar words and by their places, and that gave labels to unrelated texts.
 
-// maxUnknownArrivals is how many documents of a new file are kept in memory although nothing stored resembles them.
+// maxUnknownArrivals bounds the memory for a large new file. Beyond this position, an arrival is kept only if a
+// candidate shares its text or its id.
 const maxUnknownArrivals = 10_000
 
 // clue is a set of traits that two documents must share to match.
@@ -95,7 +96,7 @@ func (s *Source) hasOwnID(d *stored) bool {
 	return !d.isFile && !files.IsOneDocument(file) && !isRowInArchive && !s.isNamedAfter(id, file)
 }
 
-// find returns the documents of a stored file that have a clue in common with the traits. Call readTexts first.
+// find returns the documents of a stored file that share the clue's traits with t. Call readTexts first.
 func (s *Source) find(f *storedFile, c clue, t *traits) []*stored {
 	if f.index == nil {
 		f.index = map[clue]map[uint64][]*stored{}
@@ -110,7 +111,7 @@ func (s *Source) find(f *storedFile, c clue, t *traits) []*stored {
 	return f.index[c][t.hash(c)]
 }
 
-// arrival is a document of the file.
+// arrival is a parsed document of the file, reduced to what matching needs.
 type arrival struct {
 	*traits
 	position int
@@ -181,7 +182,7 @@ func (a *attempt) match(ctx context.Context) error {
 
 func (m *matcher) files() []*storedFile { return append([]*storedFile{m.ownFile}, m.others...) }
 
-// findIn returns the documents of some files that have a clue in common with the traits.
+// findIn is find for several files.
 func (m *matcher) findIn(files []*storedFile, c clue, t *traits) (found []*stored) {
 	for _, f := range files {
 		found = append(found, m.find(f, c, t)...)
@@ -211,7 +212,8 @@ func (m *matcher) collect() {
 		}
 		m.all = append(m.all, r)
 		m.arrivals[position] = r
-		// An earlier release has recorded no hash of the text, which a user may have corrected since.
+		// An earlier release recorded no hash of a row's text, and a user may have corrected that text since. So only
+		// that release's own hash can show that the row is unchanged.
 		if d := m.holders[m.Options.KeyOf(id, m.ownerOf(doc))]; r.isNumbered && d != nil && hasLabels(d) &&
 			m.isEarlierUnchanged(d, doc) {
 			m.bind(r, d, true)
@@ -225,7 +227,8 @@ func (s *Source) bringsOwnID(doc *files.Document) bool {
 
 func (m *matcher) isFree(d *stored) bool { return m.successors[d] == nil }
 
-// bind records that an arrival succeeds a stored document, which it may equal. A numbered row takes its number too.
+// bind records that an arrival succeeds a stored document. isEqual says whether the two are equal. A numbered row also
+// takes over the number of a predecessor in its own table.
 func (m *matcher) bind(r *arrival, d *stored, isEqual bool) {
 	if m.isFree(d) {
 		m.successors[d] = r
@@ -241,7 +244,7 @@ func (m *matcher) bind(r *arrival, d *stored, isEqual bool) {
 		}
 		return
 	}
-	// A file that was stored by itself is new to its folder, where it may be a renamed one.
+	// A file that was stored by itself is new to its folder. It may be a renamed file, so the search goes on.
 	r.isSettled = isEqual && (d.isTracked() || !m.Options.InFolder)
 	r.hasPredecessor, r.isKnown = true, true
 	if stem, _ := splitNumber(r.id); r.isNumbered && m.tables[stem].contains(d) {
@@ -280,19 +283,21 @@ func (m *matcher) bindByID(r *arrival, c clue) {
 		}
 		isEqual := m.hasSameBytes || d.doc == r.doc || d.earlier != nil && d.text == r.text
 		m.bind(r, d, isEqual)
-		if !isEqual && hasLabels(d) && m.file.Handover.heir != "" { // the heir has an equal document
+		if !isEqual && hasLabels(d) && m.file.Handover.heir != "" { // rule 2 points to the heir instead
 			m.contested[d] = true
 		}
 	}
 }
 
-// matchEqual applies rule 2, and rule 1 to the rows that come from other files.
+// matchEqual applies rule 2, and rule 1 to the rows that come from other files. The strongest evidence comes first,
+// because an arrival that is settled takes no part in later searches.
 func (m *matcher) matchEqual(ctx context.Context) error {
 	own := []*storedFile{m.ownFile}
 	numbered := func(r *arrival) bool { return r.isNumbered }
 	keyed := func(r *arrival) bool { return r.hasOwnID }
 	m.follow(own, sameDocument|sameOwner, numbered, nil)
-	// The same bytes have the same cells, whatever the options. Without an origin, cells can't be told from labels.
+	// Compare only the texts if the file's bytes are unchanged, because then only the options can change a cell. Do the
+	// same for a row without an origin, whose cells can't be told from labels.
 	m.follow(own, sameText|sameOwner, numbered, func(d *stored) bool { return m.hasSameBytes || d.File == "" })
 	m.follow(m.others, sameID|sameDocument|sameOwner, keyed, nil)
 	m.follow(m.others, sameID|sameOwner, func(r *arrival) bool { return r.hasOwnID && !r.hasPredecessor }, nil)
@@ -367,8 +372,8 @@ func (m *matcher) isCandidate(d *stored) bool {
 	return r == nil || m.isOwn[d] && hasLabels(d) && !r.isNumbered && !r.hasOwnID && r.text != d.text
 }
 
-// follow binds arrivals to the candidates that have a clue in common with them. Equal ones are paired in their order.
-// seeks selects the arrivals, and accepts selects the candidates. A nil function selects all.
+// follow binds arrivals to the candidates that share the clue's traits, and pairs equal ones in their order. seeks
+// selects the arrivals, and accepts selects the candidates. A nil function selects all.
 func (m *matcher) follow(files []*storedFile, c clue, seeks func(*arrival) bool, accepts func(*stored) bool) {
 	type equals struct {
 		docs  []*stored
@@ -439,7 +444,8 @@ func (m *matcher) matchUnlabelled() {
 	m.follow(own, sameText|sameOwner, numbered, unlabelled)
 	m.follow(m.others, sameText|sameOwner, func(r *arrival) bool { return !r.hasPredecessor }, unlabelled)
 	m.follow(own, sameText, numbered, unlabelled) // the row has got another owner
-	// Such a row may just as well be the edit of a labelled row with the same text, so it counts as new then.
+	// A row that was matched here may equally be an edit of a labelled row with the same text. If that labelled row has
+	// no successor, the row counts as new, so that rule 3 asks.
 	if !slices.ContainsFunc(open, func(r *arrival) bool { return r.isKnown }) {
 		return
 	}

@@ -16,7 +16,7 @@ import (
 type Overlay struct {
 	fields map[string]json.RawMessage
 	paths  pathTrie
-	// CreatedAt dates all documents, unless it is zero. Note is for the user if the field created_at has no time.
+	// CreatedAt dates all documents, unless it is zero. Note is a warning if the field created_at isn't a time.
 	CreatedAt time.Time
 	Note      string
 }

@@ -17,7 +17,7 @@ import (
 
 // row is the place of a numbered row in its table.
 type row struct {
-	// former is the stored row whose number it takes, and newID its id if there is none.
+	// former is the stored row whose number this row takes. If there is none, newID is this row's id.
 	former *stored
 	newID  string
 	rank   float64
@@ -62,10 +62,10 @@ func inRowOrder(docs []*stored) []*stored {
 	return docs
 }
 
-// table has the numbered rows of one path. An archive may have several.
+// table contains the numbered rows of one path. An archive may contain several tables.
 type table struct {
 	stem string
-	// stored is in the order of the ranks, and index is its inverse.
+	// stored is sorted by rank, and index maps each of its rows to the position there.
 	stored  []*stored
 	index   map[*stored]int
 	highest int
@@ -99,7 +99,8 @@ func (a *attempt) storedTables() map[string]*table {
 	return tables
 }
 
-// number gives each of the table's rows its number. A gap is a run of rows without a predecessor in the table.
+// number gives each of the table's rows its number. Each round of the loop handles one row with a predecessor, or a
+// whole run of rows without one.
 func (m *matcher) number(t *table) {
 	isKnown := func(r *arrival) bool { return r.former != nil }
 	isAllNew := !slices.ContainsFunc(t.rows, isKnown)
