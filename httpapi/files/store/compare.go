@@ -289,7 +289,7 @@ func (a *attempt) lookUp(ctx context.Context, entries []*entry, mayFindMore bool
 // version's documents the file's own, and returns errMoreFound.
 func (a *attempt) findMore(ctx context.Context, e *entry, d *stored) (err error) {
 	isElsewhere := a.isElsewhere(d, a.file.Name)
-	isReplaced := a.Replace && a.isNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
+	isReplaced := a.Replace && a.Options.IsNamedAfter(d.id(), d.File) && d.File == a.file.Name && a.isCallers(d)
 	switch {
 	case isElsewhere || isReplaced || a.includes(d) && d.File == a.file.Name:
 		there := Source{Collection: a.Collection, Name: d.Folder, Options: a.Options, OwnersToken: a.OwnersToken}
@@ -453,7 +453,7 @@ func (a *attempt) conclude(f *findings) {
 		}
 		id := a.ownID(d.plainID(), d.File)
 		stem, number := splitNumber(id)
-		isNamed := a.isNamedAfter(d.plainID(), d.File) || number > 0 && f.stems[stem]
+		isNamed := a.Options.IsNamedAfter(d.plainID(), d.File) || number > 0 && f.stems[stem]
 		// Without a sync, a row with an id of its own stays, because monthly files may share a name.
 		isObsolete := a.Sync || isNamed || f.emptied[id]
 		if hasLabels(d) && a.successors[d] == nil && (f.documents > 0 || !isInDoubt) {

@@ -107,7 +107,10 @@ func (a *attempt) noteLabels(e *entry, f *findings) {
 		}
 		isNew = !r.isKnown && (isNew || r.isNumbered)
 	}
-	if !isNew || a.isOneText(a.file.Name, a.own) && a.isNamedAfter(e.id, a.file.Name) && !a.isNumbered(e.parsed) {
+	if !isNew {
+		return
+	}
+	if a.isOneText(a.file.Name, a.own) && a.Options.IsNamedAfter(e.id, a.file.Name) && !a.isNumbered(e.parsed) {
 		return // a long text that gains a continuation is edited, not new
 	}
 	if a.bringsOwnID(e.parsed) {

@@ -93,7 +93,7 @@ func (s *Source) hasOwnID(d *stored) bool {
 	id, file := s.traitsOf(d).id, strings.TrimSuffix(d.File, "/")
 	_, number := splitNumber(id)
 	isRowInArchive := number > 0 && s.Options.RulesWithin(file) != ""
-	return !d.isFile && !files.IsOneDocument(file) && !isRowInArchive && !s.isNamedAfter(id, file)
+	return !d.isFile && !files.IsOneDocument(file) && !isRowInArchive && !s.Options.IsNamedAfter(id, file)
 }
 
 // find returns the documents of a stored file that share the clue's traits with t. Call readTexts first.
@@ -114,7 +114,6 @@ func (s *Source) find(f *storedFile, c clue, t *traits) []*stored {
 // arrival is a parsed document of the file, reduced to what matching needs.
 type arrival struct {
 	*traits
-	position int
 	// A document is numbered, or has an id of its own, or else is named after its path.
 	isNumbered, hasOwnID bool
 
@@ -200,7 +199,7 @@ func (m *matcher) collect() {
 			continue
 		}
 		id := doc.First.ID
-		r := &arrival{position: position, isNumbered: m.isNumbered(doc), hasOwnID: m.bringsOwnID(doc)}
+		r := &arrival{isNumbered: m.isNumbered(doc), hasOwnID: m.bringsOwnID(doc)}
 		r.traits = m.newTraits(id, m.file.Name, textHash(doc.Texts()), m.docHash(doc), m.ownerOf(doc))
 		resembles := func(f *storedFile) bool {
 			return m.find(f, sameText, r.traits) != nil || m.find(f, sameID, r.traits) != nil
@@ -222,7 +221,7 @@ func (m *matcher) collect() {
 }
 
 func (s *Source) bringsOwnID(doc *files.Document) bool {
-	return !files.IsOneDocument(doc.Path) && !s.isNumbered(doc) && !s.isNamedAfter(doc.First.ID, doc.Path)
+	return !files.IsOneDocument(doc.Path) && !s.isNumbered(doc) && !s.Options.IsNamedAfter(doc.First.ID, doc.Path)
 }
 
 func (m *matcher) isFree(d *stored) bool { return m.successors[d] == nil }
