@@ -31,6 +31,7 @@ func (v *View) Count(ctx context.Context, coll uint32, q snippet.ListQuery, grou
 func (s session) count(ctx context.Context, coll uint32, q *snippet.ListQuery, groupBy string) (*snippet.Count, error) {
 	selector := q.Selector()
 	t := s.v.newTurn(coll, selector.Owners)
+	t.keepsPermit = true
 	defer t.Release()
 	if err := t.Acquire(ctx); err != nil {
 		return nil, err

@@ -14,9 +14,9 @@ import (
 // snippets of a list in one of their own (searchqueue.ListedSnippets). A permit is held only inside one call on a view,
 // and such a call takes no second one. So no request waits for a permit, a shard or its client while it holds one.
 //
-// A long scan queues again after each rowsPerTurn rows. While the collection's filter index is loaded, the scan yields
-// to that load each time, so a short scan never waits for the whole of a long one. Once the index has arrived, the scan
-// is given up, and the read starts again with the index.
+// While the collection's filter index is loaded, a long scan yields to that load after each rowsPerTurn rows, so a
+// short scan never waits for the whole of a long one. Once the index has arrived, the scan is given up, and the read
+// starts again with the index. A list queues again even without a load.
 
 const (
 	// freeRows is how many documents and snippets the lists of a view may read without a permit. A lookup by id, or a
@@ -44,6 +44,9 @@ type turn struct {
 	*searchqueue.Turn
 	view *View
 	rows int // read with the permit that is held
+	// keepsPermit says that the call queues again only to yield to a load. A search or a count is of no use before its
+	// scan ends, and on a busy node it would time out in hundreds of waits behind other searches.
+	keepsPermit bool
 
 	// filters has the filter index of the collection coll. It is nil if the call has no use for that index.
 	filters *filterindex.Indexes
@@ -81,9 +84,11 @@ func (t *turn) charge(ctx context.Context, rows int) error {
 
 // yield queues again, behind the load of the filter index if there is one. The error is errIndexLoaded or ctx's.
 func (t *turn) yield(ctx context.Context) error {
-	t.Release()
 	if t.filters != nil {
 		t.YieldTo(t.filters.Loading(t.coll))
+	}
+	if t.Yields() || !t.keepsPermit {
+		t.Release()
 	}
 	if err := t.Acquire(ctx); err != nil {
 		return err

@@ -3,7 +3,9 @@ package storage
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/snipdb/snipdb/storage/search/filterindex"
 	"github.com/snipdb/snipdb/storage/snippet"
@@ -106,6 +108,8 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 		isSmall bool
 		// takesNewView: the read uses the index even if that is newer than its first view.
 		takesNewView bool
+		// isList: the read queues again and again even after the load.
+		isList bool
 	}{
 		{name: "a search by text", read: search(snippet.Search{Text: "note"}), want: matches, takesNewView: true},
 		{name: "a search by vector", read: search(snippet.Search{Vector: testVector(4, 1)}), want: matches,
@@ -113,8 +117,8 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 		{name: "a large owner's search", read: search(snippet.Search{Text: "note", Owners: large}), want: matches - 1,
 			takesNewView: true},
 		{name: "the search of a shard", read: searchShard, want: matches},
-		{name: "a listing", read: list(snippet.ListQuery{}), want: matches},
-		{name: "a sorted listing", read: list(snippet.ListQuery{Order: "metadata.n"}), want: matches},
+		{name: "a listing", read: list(snippet.ListQuery{}), want: matches, isList: true},
+		{name: "a sorted listing", read: list(snippet.ListQuery{Order: "metadata.n"}), want: matches, isList: true},
 		{name: "a count by owner", read: countByOwner, want: documents},
 		{name: "a small owner's search", read: search(snippet.Search{Text: "note", Owners: small}), want: 1,
 			isSmall: true},
@@ -123,8 +127,13 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 		for _, writes := range []bool{false, true} {
 			released := make(chan struct{})
 			db.filters.Close()
+			var askedAgain atomic.Bool // the indexes read the clock whenever a read asks for one
+			now := func() time.Time {
+				askedAgain.Store(true)
+				return time.Now()
+			}
 			db.filters = filterindex.New(heldLoads{filterDB{db}, released},
-				filterindex.Options{LimitBytes: 64 * mib, Log: db.log})
+				filterindex.Options{LimitBytes: 64 * mib, Log: db.log, Now: now})
 			turns, yields := 0, 0
 			db.searchPermits = watchedQueue(func() { turns++ })
 			db.scansDuringLoads = watchedQueue(func() {
@@ -138,6 +147,7 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 				load := db.filters.Loading(c.ID)
 				close(released)
 				<-load.Done()
+				askedAgain.Store(false)
 			})
 			got, err := row.read()
 			if yields < 3 {
@@ -151,7 +161,10 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 				t.Errorf("%s: yielded %d times", name, yields)
 			}
 			usesIndex := !writes || row.takesNewView
-			if !row.isSmall && usesIndex != (turns < turnsOfAScan) {
+			if !row.isSmall && usesIndex != askedAgain.Load() {
+				t.Errorf("%s: asked for the loaded index: %t", name, !usesIndex)
+			}
+			if queuesOften := row.isList && !usesIndex; queuesOften != (turns >= turnsOfAScan) {
 				t.Errorf("%s: took %d turns, and a whole scan takes %d", name, turns, turnsOfAScan)
 			}
 		}

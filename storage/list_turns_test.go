@@ -73,7 +73,7 @@ func TestExpensiveListsAndCountsWaitForTheirTurn(t *testing.T) {
 		{"a large page", list(snippet.ListQuery{Limit: 1000}, false), 1},
 		{"snippets beyond the free rows", list(snippet.ListQuery{Limit: 130}, true), 2*130 - freeRows},
 		{"a scan of all documents", scan, 3},
-		{"a count of all documents", count, 3},
+		{"a count", count, 1},
 	} {
 		for _, refusal := range []error{nil, context.DeadlineExceeded} {
 			*queue = onePermit{t: t, refuse: refusal}

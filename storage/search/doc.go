@@ -5,7 +5,6 @@
 //	sources.go     what a search needs of the database
 //	search.go      Begin, and the steps of a search in one shard
 //	shard.go       the same steps as one shard's part of a distributed search (rank.Shard)
-//	permits.go     the queue in which searches wait for CPU time
 //	filter.go      pre-filtering and post-filtering
 //	selection.go   the snippets that a filter keeps
 //	operators.go   +required and -excluded as a filter for the vectors

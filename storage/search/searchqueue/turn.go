@@ -32,6 +32,9 @@ func (t *Turn) YieldTo(load context.Context) {
 	}
 }
 
+// Yields reports whether the read's load is still running, or the read still holds a permit for that load.
+func (t *Turn) Yields() bool { return t.loadHeld || t.load != nil && t.load.Err() == nil }
+
 // Held reports whether the read may run.
 func (t *Turn) Held() bool { return t.held }
 
@@ -57,7 +60,7 @@ func (t *Turn) Acquire(ctx context.Context) (err error) {
 // yield waits for a permit of DuringLoads, or for the end of the load. That end admits all waiting reads, because later
 // reads, which don't yield, would otherwise starve them.
 func (t *Turn) yield(ctx context.Context) (err error) {
-	if t.load == nil || t.load.Err() != nil {
+	if !t.Yields() {
 		return nil
 	}
 	waiting, cancel := context.WithCancel(ctx)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The lists of a stored index were chosen for rotated vectors, and all nodes must find the same hits. So the kernel must
-// give the bits of this plain loop, whatever the CPU and the compiler.
+// The lists of a stored index were chosen for rotated vectors, and all nodes must find the same hits. So the kernel
+// must give the bits of this plain loop, whatever the CPU and the compiler.
 func TestTheRotationHasTheBitsOfItsDefinition(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for _, dim := range []int{32, 96, 384, 1536} {
