@@ -44,6 +44,8 @@ type callError struct {
 	refused bool
 	// tooLong means that the server has given the input's length as its reason for that.
 	tooLong bool
+	// busy means that the server has blamed its load or its resources.
+	busy bool
 	// wantsTexts means that the server has refused the request for lack of the field "texts", as TEI does.
 	wantsTexts bool
 	// unavailable means that the server can't be reached, or has a fault of its own.
@@ -68,6 +70,11 @@ func isRefused(err error) bool {
 func isTooLong(err error) bool {
 	var e *callError
 	return errors.As(err, &e) && e.tooLong
+}
+
+func isBusy(err error) bool {
+	var e *callError
+	return errors.As(err, &e) && (e.busy || e.slow)
 }
 
 func wantsTexts(err error) bool {
@@ -169,8 +176,11 @@ func (p endpoint) failure(response *http.Response, content []byte) error {
 	e := &callError{text: fmt.Sprintf("it answers with status %d", response.StatusCode)}
 	e.unavailable = response.StatusCode >= 500 || response.StatusCode == http.StatusRequestTimeout
 	message := explanation(response.Header.Get("Content-Type"), content)
-	blamesLength := tooLong.MatchString(message) && !tooBusy.MatchString(message)
+	e.busy = tooBusy.MatchString(message)
+	blamesLength := tooLong.MatchString(message) && !e.busy
 	switch response.StatusCode {
+	case http.StatusRequestTimeout, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		e.busy = true
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		e.refused = true
 		e.tooLong = blamesLength || response.StatusCode == http.StatusRequestEntityTooLarge

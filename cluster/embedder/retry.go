@@ -143,7 +143,8 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 	}
 	length := min(len(b.texts[0].Content), cmp.Or(g.bytes, b.MaxBytes))
 	canBeTruncated := length > minTruncatedBytes
-	isLastChance := canBeTruncated && g.bytes == 0 && g.givenUp == revisitsBeforeTruncation
+	hasWaited := g.givenUp >= revisitsBeforeTruncation
+	isLastChance := canBeTruncated && g.bytes == 0 && hasWaited
 	if isLastChance && isRefused(err) { // a server that refuses calls at random must not pass for one with a limit
 		attempts = maxFailures
 	}
@@ -153,18 +154,18 @@ func (t *term) singleFailed(b *batch, g group, err error, sure bool) {
 		if !sure { // the cause may be a passing fault of the server, so back off
 			g.due = time.Now().Add(singleRetryPause << g.fails)
 		}
-	case canBeTruncated && (isTooLong(err) || g.givenUp >= revisitsBeforeTruncation):
-		// Not every server says that a text is too long.
+	case canBeTruncated && (isTooLong(err) || hasWaited && !isBusy(err)):
+		// Not every server says that a text is too long. But a busy one fails long texts first, for any time.
 		g.bytes = length / 2
 		g.fails = 0
 	default:
-		t.giveUp(b, err, canBeTruncated)
+		t.giveUp(b, err, canBeTruncated && !hasWaited)
 		return
 	}
 	t.retryLater(g)
 }
 
-// giveUp leaves a text without a vector, or with its outdated one, for now. canBeTruncated means that a revisit will
+// giveUp leaves a text without a vector, or with its outdated one, for now. canBeTruncated means that a revisit may
 // try its beginning.
 func (t *term) giveUp(b *batch, err error, canBeTruncated bool) {
 	if b.coll.IsWaiting() && !canBeTruncated {

@@ -464,18 +464,45 @@ func TestAPassingFaultTruncatesNoText(t *testing.T) {
 	}
 }
 
+// For an hour, a server fails only on long texts, and doesn't blame their length.
+func TestABusyServerTruncatesNoText(t *testing.T) {
+	for name, fault := range map[string]func(w http.ResponseWriter) bool{
+		"memory": func(w http.ResponseWriter) bool { return refuse(w, 500, "CUDA out of memory") },
+		"tokens": func(w http.ResponseWriter) bool { return refuse(w, 400, "no memory is free for 512 tokens") },
+		"pending": func(w http.ResponseWriter) bool {
+			return refuse(w, 400, "the maximum of pending requests has been exceeded")
+		},
+		"503": func(w http.ResponseWriter) bool { return refuse(w, 503, "") },
+		"504": func(w http.ResponseWriter) bool { return refuse(w, 504, "") },
+		"timeout": func(http.ResponseWriter) bool {
+			time.Sleep(31 * time.Second)
+			return false
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n, recovery := &memory{}, time.Now().Add(time.Hour)
+			n.add(0, strings.Repeat("long ", 700))
+			e, _ := embedding(t, n, &fakeModel{fault: func(texts []string, w http.ResponseWriter) bool {
+				return time.Now().Before(recovery) && len(texts[0]) > 1000 && fault(w)
+			}}, Options{})
+			time.Sleep(3 * time.Hour)
+			if p := e.Progress(&snippet.Collection{Embedder: "e"}); n.embedded(0) != 1 || p.Cut != 0 || p.Refused != 0 {
+				t.Errorf("%s: %d vectors; %+v", name, n.embedded(0), p)
+			}
+		})
+	}
+}
+
 func TestATextIsTruncatedAtOnceOnlyIfTheServerSaysWhy(t *testing.T) {
 	for message, atOnce := range map[string]bool{
-		"the input length exceeds the context length":       true,
-		"`inputs` must have less than 512 tokens":           true,
-		"input is larger than the max context size":         true,
-		"Too many input tokens":                             true,
-		"the prompt exceeds the model's limit":              true,
-		"exceeded the maximum of 1000 characters":           true,
-		"invalid request":                                   false,
-		"concurrency limit exceeded":                        false,
-		"no memory is free for 512 tokens":                  false,
-		"the maximum of pending requests has been exceeded": false,
+		"the input length exceeds the context length": true,
+		"`inputs` must have less than 512 tokens":     true,
+		"input is larger than the max context size":   true,
+		"Too many input tokens":                       true,
+		"the prompt exceeds the model's limit":        true,
+		"exceeded the maximum of 1000 characters":     true,
+		"invalid request":                             false,
+		"concurrency limit exceeded":                  false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := &memory{}
