@@ -247,18 +247,18 @@ func (v *View) System(key string) ([]byte, error) {
 }
 
 // SystemPrefix returns the system rows whose keys begin with prefix, in order.
-func (v *View) SystemPrefix(prefix string) ([]KV, error) { return v.FirstSystemRows(prefix, -1) }
+func (v *View) SystemPrefix(prefix string) ([]KV, error) { return v.FirstSystemRows(prefix, "", -1) }
 
-// FirstSystemRows is SystemPrefix for at most limit rows. A negative limit means all.
-func (v *View) FirstSystemRows(prefix string, limit int) ([]KV, error) {
+// FirstSystemRows is SystemPrefix for at most limit rows, from a key on. A negative limit means all.
+func (v *View) FirstSystemRows(prefix, from string, limit int) ([]KV, error) {
 	s, err := v.begin()
 	if err != nil {
 		return nil, err
 	}
 	defer s.end()
-	lo := appendSystemKey(nil, prefix)
+	lo, hi := appendSystemKey(nil, max(prefix, from)), prefixEnd(appendSystemKey(nil, prefix))
 	var rows []KV
-	for key, value := range s.rows(context.Background(), cfMeta, lo, prefixEnd(lo), 0, &err) {
+	for key, value := range s.rows(context.Background(), cfMeta, lo, hi, 0, &err) {
 		if len(rows) == limit {
 			break
 		}

@@ -45,8 +45,9 @@ type View interface {
 	// Documents returns a *snippet.FieldError on "cursor" for a bad cursor.
 	Documents(ctx context.Context, coll uint32, q snippet.ListQuery) (*snippet.ListPage, error)
 	Usage(ctx context.Context, coll *snippet.Collection, q snippet.UsageQuery) (*snippet.UsagePage, error)
-	// Removals returns the recorded deletions and expiries of these owners' facts, whose links may be unsettled.
-	Removals(ctx context.Context, collection string, owners []snippet.Owner) ([]*command.VersionChange, error)
+	// Removals returns the recorded deletions and expiries of these versions, or of their direct predecessors.
+	Removals(ctx context.Context, collection string, versions []snippet.Key, ofPredecessors bool) (
+		[]*command.VersionChange, error)
 	Close()
 }
 
