@@ -34,7 +34,7 @@ func (s *Source) LostEdits(ctx context.Context, step Step) (lost []string, _ err
 		if put := byKey[d.key]; put != nil {
 			successors = []*files.Document{put}
 		}
-		keepsLabels := !hasLabels(d) || slices.ContainsFunc(successors, d.added.areIn)
+		keepsLabels := !hasLabels(d) || slices.ContainsFunc(successors, d.labels.areIn)
 		isKept := slices.ContainsFunc(successors, func(put *files.Document) bool { return isContainedIn(doc, put) })
 		if !keepsLabels || !isKept && d.isCorrectedIn(doc) {
 			lost = append(lost, d.key)
@@ -44,15 +44,15 @@ func (s *Source) LostEdits(ctx context.Context, step Step) (lost []string, _ err
 }
 
 // areIn reports whether a document has all of these labels.
-func (a *additions) areIn(doc *files.Document) bool {
+func (l *labels) areIn(doc *files.Document) bool {
 	canonical, _ := snippet.CanonicalMetadata("metadata", doc.First.Metadata) // the write reports an error
 	fields := FieldsOf(canonical)
-	for name, value := range a.fields {
+	for name, value := range l.fields {
 		if !bytes.Equal(fields[name], value) {
 			return false
 		}
 	}
-	return a.expiresAt.IsZero() || a.expiresAt.Equal(doc.ExpiresAt())
+	return l.expiresAt.IsZero() || l.expiresAt.Equal(doc.ExpiresAt())
 }
 
 // isCorrectedIn reports whether a stored document differs from what its file gave, apart from its labels.
@@ -65,8 +65,8 @@ func (d *stored) isCorrectedIn(doc *Document) bool {
 	}
 	fields, expiresAt := FieldsOf(doc.Metadata), doc.ExpiresAt
 	if hasLabels(d) {
-		maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return d.added.fields[name] != nil })
-		if !d.added.expiresAt.IsZero() {
+		maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return d.labels.fields[name] != nil })
+		if !d.labels.expiresAt.IsZero() {
 			expiresAt = time.Time{}
 		}
 	}
