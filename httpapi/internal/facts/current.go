@@ -14,8 +14,8 @@ import (
 // A fact that is replaced every hour soon has more former versions than a read can afford to look at. So a read that
 // meets many of them adds a filter, which leaves them out.
 
-// mayBeCurrent returns a filter that every current document passes. Of the former versions, only those with an undated
-// link do.
+// mayBeCurrent returns a filter that every current document passes. A former version passes only if its link is
+// undated.
 func mayBeCurrent(now time.Time) json.RawMessage {
 	return encode(fields{"$or": []any{
 		fields{returnsPath: fields{"$exists": false}},
@@ -23,8 +23,8 @@ func mayBeCurrent(now time.Time) json.RawMessage {
 	}})
 }
 
-// CurrentFilters returns the filters that keep former versions from crowding a search. The first leaves out no current
-// document, and the second is the last resort.
+// CurrentFilters returns the filters that keep former versions from crowding a search. The first filter passes every
+// current document. The second may drop some, so it is the last resort.
 func CurrentFilters(now time.Time) []json.RawMessage {
 	return []json.RawMessage{mayBeCurrent(now), likelyCurrent(now)}
 }
@@ -58,7 +58,7 @@ func Former(ctx context.Context, s Store, found *snippet.SearchResult) ([]bool, 
 			undated = append(undated, i)
 		}
 	}
-	// If the search has left out a shard, a read might need that shard. An undated link then counts as it is written.
+	// If the search has left out a shard, a read might need that shard. An undated link is then trusted.
 	if len(undated) == 0 || len(found.MissingShards) > 0 {
 		return former, nil
 	}

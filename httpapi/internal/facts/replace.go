@@ -78,7 +78,8 @@ func (r *rememberCall) link(
 	return nil
 }
 
-// endTrip handles a waiting fact that replaces its successor. The others that wait for that one are current again too.
+// endTrip handles a waiting fact that replaces its successor. Other facts that wait for the same successor become
+// current too.
 func (r *rememberCall) endTrip(ctx context.Context, g *graph, v *version) error {
 	if !v.stored.waits() || !slices.Contains(r.in.Replaces, v.stored.link.To) {
 		return nil
@@ -97,8 +98,8 @@ func (r *rememberCall) endTrip(ctx context.Context, g *graph, v *version) error 
 	return err
 }
 
-// copyToHistory keeps the text that v overwrites as a former version, under a new id. The copy takes the predecessors
-// of that text along, so that the earlier texts of an id form a chain, of which only the last can return.
+// copyToHistory keeps the text that v overwrites as a former version, under a new id. The predecessors of that text are
+// relinked to the copy, so that the earlier texts of an id form a chain, of which only the last can return.
 func (r *rememberCall) copyToHistory(ctx context.Context, g *graph, v *version) error {
 	old := v.stored
 	texts, err := r.m.texts(ctx, old, old.SnippetCount)
@@ -128,7 +129,8 @@ func (r *rememberCall) copyToHistory(ctx context.Context, g *graph, v *version) 
 			g.planLink(&doc, id)
 		}
 	}
-	// A version that a later batch was to move would pass for a former version of the new text if the call ended early.
+	// All predecessors must be relinked in one batch. If the call ended between two batches, the remaining ones would
+	// look like former versions of the new text.
 	if len(g.planned)+len(g.changed) > snippet.MaxBatch {
 		return refuse(wire.CodeInvalidField, "id",
 			"nothing was stored, because the %d former versions of %q are too many to move to another id; "+
