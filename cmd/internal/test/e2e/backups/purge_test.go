@@ -18,6 +18,7 @@ import (
 	. "github.com/snipdb/snipdb/cmd/internal/test/e2e"
 	"github.com/snipdb/snipdb/cmd/internal/test/proctest"
 	"github.com/snipdb/snipdb/fsm/backup"
+	"github.com/snipdb/snipdb/fsm/command"
 	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/failpoint"
 )
@@ -226,6 +227,57 @@ func (p *purgeTest) checkRepeatedWrites() {
 	}
 	if code, out := Snipctl(p.t, p.Nodes, "check", "consistency", "--deep"); code != 0 {
 		p.t.Errorf("exit code %d:\n%s", code, out)
+	}
+}
+
+// The deletion of a fact is interrupted, so its shard's leader erases the former version while the purge waits. The
+// other shard, which has finished waiting, records that erasure, and is slow to clear the record.
+func TestAPurgeWaitsForTheRecordOfAnErasedVersion(t *testing.T) {
+	p := startPurgeTest(t, 1)
+	first, second := p.Nodes[0], p.AddShard("b", 1)[0]
+	const path, purgePath = "/v1/collections/c", "/v1/cluster/purge"
+	marker := Marker("former", "id")
+	former, current := marker, "current"
+	for command.Slot("c", former) >= 128 { // the second shard gets the lower half of the slots
+		former += "-"
+	}
+	for command.Slot("c", current) < 128 {
+		current += "-"
+	}
+	first.Must(http.StatusOK, http.MethodPost, path+"/remember", wire.RememberInput{ID: former, Text: "Faro"}, nil)
+	first.Must(http.StatusOK, http.MethodPost, path+"/remember",
+		wire.RememberInput{ID: current, Text: "Lyon", Replaces: []string{former}}, nil)
+	var purge wire.Purge
+	awaitPurge := func(what string, isReached func() bool) {
+		proctest.Eventually(t, what, func() error {
+			purge = wire.Purge{}
+			first.Must(http.StatusOK, http.MethodGet, purgePath, nil, &purge)
+			if !isReached() {
+				return fmt.Errorf("the purge is %+v", purge)
+			}
+			return nil
+		})
+	}
+	isOK := func() bool { return purge.Status == wire.PurgeOK }
+	// After this purge, no leader has anything left to settle.
+	first.Must(http.StatusAccepted, http.MethodPost, purgePath, wire.PurgeInput{}, nil)
+	awaitPurge("the first purge ends", isOK)
+
+	first.Arm(string(failpoint.RequestCommandBefore) + "=error@2+") // every write after the deletion itself
+	second.Arm(string(failpoint.FactsSettled) + "=sleep(5000)")
+	if a, err := first.Do(t.Context(), http.MethodDelete, path+"/docs/"+current, nil); err != nil || a.Status < 500 {
+		t.Fatalf("the deletion wasn't interrupted: %+v, %v", a, err)
+	}
+	first.Must(http.StatusAccepted, http.MethodPost, purgePath, wire.PurgeInput{}, nil)
+	awaitPurge("only the first shard waits for the former version", func() bool {
+		busy := slices.DeleteFunc(purge.Nodes, func(n wire.PurgeNode) bool { return n.Step == "" })
+		return len(busy) == 1 && busy[0].ID == first.ID && strings.Contains(busy[0].Step, "former versions")
+	})
+	first.Arm("")
+	awaitPurge("the second purge ends", isOK)
+	second.WaitLog("failpoint " + string(failpoint.FactsSettled))
+	if kinds := p.markers()[marker]; len(kinds) > 0 {
+		t.Errorf("after the purge, the id of the former version is in %v", kinds)
 	}
 }
 
