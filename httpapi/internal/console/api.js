@@ -68,13 +68,6 @@
  *   understood?: Understood, required?: string[], excluded?: string[],
  * }} SearchResult
  */
-/**
- * @typedef {{
- *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string, field?: string }[],
- *   notes?: string[], stale?: number, deleted?: number, would_replace?: string[], would_delete?: string[],
- *   dropped?: number,
- * }} FileResult
- */
 /** @template T @typedef {{ items: T[], next_cursor?: string }} Page */
 
 /** A request that failed: the node refused it, or didn't respond. */

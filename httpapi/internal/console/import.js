@@ -353,7 +353,12 @@ export function importing(collection, files, tools) {
       ],
       conflicts.length > 0 && [
         problems(`${counted(conflicts.length, "file")} would replace other texts`, conflicts),
-        h("p.hint", null, `"Keep both" gives the new ids a prefix, such as ${upload.ownPrefix(conflicts[0].path)}`),
+        h(
+          "p.hint",
+          null,
+          `"Keep both" stores the whole file with a prefix, such as “${upload.ownPrefix(conflicts[0].path)}”. `,
+          "All stored documents stay, even those that came from this file.",
+        ),
         h(
           "div.actions",
           null,

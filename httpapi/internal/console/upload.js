@@ -6,7 +6,12 @@ import { access, ask, at, Failure, newKey, query, sentence } from "./api.js";
 import { parameters as choosable } from "./choices.js";
 import { bytes, count, ownerName } from "./format.js";
 
-/** @typedef {import("./api.js").FileResult & import("./agreement.js").Effects & { ids: string[] }} FileResult */
+/**
+ * @typedef {import("./agreement.js").Effects & {
+ *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string, field?: string }[],
+ *   ids: string[], notes?: string[], stale?: number, deleted?: number, dropped?: number,
+ * }} FileResult
+ */
 /**
  * Something to say about a file, or about a part of it. `field` and `code` are those of a refusal.
  * @typedef {{ path: string, text: string, part?: string, field?: string, code?: string }} Remark

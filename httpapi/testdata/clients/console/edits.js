@@ -536,7 +536,7 @@ async function changedEffects({ page, api, go, button, answer, prefix }) {
     await dialog.getByText(warning).waitFor();
     await change();
     await dialog.getByRole("button", { name: choice }).click();
-    await dialog.getByText("The effects have changed").waitFor({ timeout: 20_000 });
+    await dialog.getByText("The effects have changed").waitFor();
     await dialog.locator(":focus", { hasText: "Cancel" }).waitFor();
   }
   await asRoot("PUT", path, { dimension: 3, embedder: "" });
