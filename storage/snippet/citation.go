@@ -2,6 +2,7 @@ package snippet
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/binary"
@@ -64,7 +65,8 @@ func CitationOf(d *Document) Citation {
 	}
 	origin := member(d.Metadata, []byte(field))
 	c := Citation{
-		File:   textMember(origin, `"file"`),
+		// A synced export is its documents' file, and "cites" is the file of their originals.
+		File:   cmp.Or(textMember(origin, `"cites"`), textMember(origin, `"file"`)),
 		lines:  textMember(origin, `"lines"`),
 		checks: textMember(origin, `"line_checks"`),
 	}

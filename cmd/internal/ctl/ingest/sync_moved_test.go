@@ -525,3 +525,19 @@ func TestASyncOfAnExportRefusesDocumentsThatItHasNotStored(t *testing.T) {
 		export.Want("b=B typed=Typed")
 	})
 }
+
+func TestTheHitsOfASyncedExportCiteTheFilesOfTheirOriginals(t *testing.T) {
+	t.Parallel()
+	startFolderTests(t)("cited", func(f *foldertest.Folder) {
+		f.Request("POST", "/files?name=faq.csv", "id,text\nq1,Book trains in second class.\n")
+		from := f
+		for _, name := range []string{"copy", "copy-of-the-copy"} {
+			f.Write(name+".ndjson", string(from.Request("GET", "/export", "")))
+			from = f.At(filepath.Join(f.Dir, name+".ndjson"))
+			from.Collection += "-" + name
+			from.Succeed("1 0 0 0")
+			from.Succeed("0 1 0 0")
+			wantText(t, string(from.Request("POST", "/search", `{"text":"trains"}`)), `"file":"faq.csv"`)
+		}
+	})
+}
