@@ -123,6 +123,15 @@ func TestGitConfirmsDeletions(t *testing.T) {
 			f.T.Error("a command of the repository has run")
 		}
 	})
+	run("in a watch, which then stores the files that a quota has refused", func(f *foldertest.Folder) {
+		f.Write("a.md", "A", "b.md", "B", "kept.md", "K")
+		shell(f, "git init -q; git config user.name Ana; git config user.email ana@example.com; commit")
+		f.Run("3 0 0 0", "--sync", "--owner", "user/u1")
+		f.Quota(`"documents":3`)
+		shell(f, "rm a.md b.md; echo C >c.md; echo D >d.md; commit")
+		watch(f, "--owner", "user/u1")
+		f.WaitFor("c.md=C d.md=D kept.md=K")
+	})
 	run("in a watch, which reads each commit once", func(f *foldertest.Folder) {
 		twoBranches(f)
 		real, _ := exec.LookPath("git")

@@ -54,14 +54,3 @@ func TestImportOfATextThatIsContinued(t *testing.T) {
 	f.Run("1 0 1 0", plain...)
 	f.Want("big.txt=Big no more")
 }
-
-func TestAWatchStoresTheFilesForWhichItsDeletionsHaveMadeRoom(t *testing.T) {
-	t.Parallel()
-	f := newFolder(t, nodetest.Serve(t), "c", t.TempDir())
-	f.Write("a.md", "A", "b.md", "B", "kept.md", "K")
-	f.Run("3 0 0 0", "--sync", "--owner", "user/u1")
-	f.Quota(`"documents":3`)
-	f.Write("a.md", "", "b.md", "", "c.md", "C", "d.md", "D")
-	watch(f, "--owner", "user/u1")
-	f.WaitFor("c.md=C d.md=D kept.md=K")
-}
