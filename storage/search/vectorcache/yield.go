@@ -21,9 +21,16 @@ func (c *Cache) loadToYieldTo(r Request, scopes []vector.Scope) context.Context 
 			return load.awaited
 		}
 	}
-	// A search that wants the approximate index scans only until that is built.
-	set := c.sets[setKey{coll: r.Collection.VectorSpace(), all: true}]
-	if r.Approximate && set != nil && set.index == nil && set.stopIndexing != nil {
+	if r.Approximate { // such a search scans only until its index is built
+		return c.runningBuild(r.Collection.VectorSpace())
+	}
+	return nil
+}
+
+// runningBuild returns a context that ends with the build of a collection's missing index, or nil. The caller holds
+// c.mu.
+func (c *Cache) runningBuild(coll uint32) context.Context {
+	if set := c.sets[setKey{coll: coll, all: true}]; set != nil && set.index == nil && set.stopIndexing != nil {
 		return set.indexing
 	}
 	return nil
