@@ -21,7 +21,7 @@ type Database interface {
 type View interface {
 	// Index is the index of the last commit in the view.
 	Index() uint64
-	// Documents yields the documents of a collection. Each is valid until the next.
+	// Documents yields the documents of a collection. It may reuse the struct, but not its texts and its metadata.
 	Documents(ctx context.Context, coll uint32, failed *error) iter.Seq[*snippet.Document]
 	// SnippetNumbers yields the ordinal of each document that has snippets, with their numbers in ascending order. The
 	// slice is valid until the next document.
@@ -143,7 +143,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 	// reserve takes the lock that commits need, so it is called only after each reserveBytes of growth.
 	const reserveBytes = 1 << 20
 	reserved := int64(0)
-	for d := range v.Documents(w.ctx, l.coll, &err) {
+	for d := range readAhead(v.Documents(w.ctx, l.coll, &err)) {
 		rows = append(rows, ordinalRow{d.Ordinal, uint32(len(rows))})
 		x.appendRow(d, 0, x.since)
 		l.weight += weight(d)
