@@ -5,6 +5,7 @@ import shutil
 import signal
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from statistics import fmean
 
 from node import COLLECTION, Node
@@ -16,6 +17,8 @@ from table import Row
 CLEANUP_SECONDS = 12  # a node may be quiet for a while before it reclaims the space of deleted documents
 REST_SECONDS = 150  # a node frees its Raft log after a minute without writes, and replaced files after another
 HALF_OF_THE_SLOTS = 128
+TRAFFIC_CLIENTS = 8
+TRAFFIC_SEARCHES = 4000  # enough to last until the indexes are back
 COLD_SEARCHES = 10  # searches per row of the table
 READ_AHEAD_SECONDS = 0.01  # the kernel may still be reading ahead when the response arrives
 
@@ -57,6 +60,36 @@ def _measure_start(run: Run, name: str) -> Node:
         wait_until("a search works", lambda: node.attempt("POST", COLLECTION + "/search", query)[0] == 200)
     with Row(run, "  then until it is quiet", node):
         return node.settle()
+
+
+def traffic(run: Run) -> None:
+    """Restart while clients search the whole collection. The same searches of the warm node show what is usual."""
+    run.copy_loaded()
+    data = run.data
+    # Each condition keeps many documents, so that no stored index can stand in for the filter index.
+    rare = {"kind": "fact", "importance": {"$gte": 9}, "session": {"$like": "%7-%"}}
+    for name, more in (("filtered", {"vector_base64": None, "filter": rare}), ("vector", {"text": None})):
+        queries = [data.query(data.random_small_owner(), owners=None, **more) for _ in range(TRAFFIC_SEARCHES)]
+        with Row(run, f"start, and {len(queries):,} {name} searches") as row:
+            node = run.start("n1").ready()
+            row.notes.append(_search_at_once(node, queries))
+        with Row(run, "  the same searches again") as row:
+            row.notes.append(_search_at_once(node, queries))
+        run.stop(node)
+
+
+def _search_at_once(node: Node, queries: list[str]) -> str:
+    """Search from several clients, wait until the node is quiet, and return a note on the slowest search."""
+
+    def seconds(query: str) -> float:
+        began = time.monotonic()
+        node.search(query)
+        return time.monotonic() - began
+
+    with ThreadPoolExecutor(TRAFFIC_CLIENTS) as clients:
+        slowest = max(clients.map(seconds, queries))
+    node.settle()
+    return f"the slowest took {slowest:.2f} s"
 
 
 def owner(run: Run) -> None:
@@ -260,5 +293,8 @@ def shard_backup(run: Run) -> None:
 
 STEPS = {
     step.__name__.replace("_", "-"): step
-    for step in (load, restart, owner, snapshot, backup, restore, purge, delete, small, cold, join, shard, shard_backup)
+    for step in (
+        *(load, restart, traffic, owner, snapshot, backup, restore),
+        *(purge, delete, small, cold, join, shard, shard_backup),
+    )
 }
