@@ -68,7 +68,8 @@ def traffic(run: Run) -> None:
     data = run.data
     # Each condition keeps many documents, so that no stored index can stand in for the filter index.
     rare = {"kind": "fact", "importance": {"$gte": 9}, "session": {"$like": "%7-%"}}
-    for name, more in (("filtered", {"vector_base64": None, "filter": rare}), ("vector", {"text": None})):
+    by_vector = {"text": None, "approximate": True}
+    for name, more in (("filtered", {"vector_base64": None, "filter": rare}), ("vector", by_vector)):
         queries = [data.query(data.random_small_owner(), owners=None, **more) for _ in range(TRAFFIC_SEARCHES)]
         with Row(run, f"start, and {len(queries):,} {name} searches") as row:
             node = run.start("n1").ready()
