@@ -104,6 +104,9 @@ func (l *listing) offerScanned(ctx context.Context, s session, first *firstPlace
 			return nil
 		})
 	}
+	if len(l.q.Owners) == 0 {
+		l.turn.beginFullScan()
+	}
 	for key, value := range l.rows(ctx, s, scanPast, &err) {
 		d, err := l.document(s, key[len(l.prefix):], value)
 		if err != nil {

@@ -17,6 +17,9 @@ import (
 // While the collection's filter index is loaded, a long scan yields to that load after each rowsPerTurn rows, so a
 // short scan never waits for the whole of a long one. Once the index has arrived, the scan is given up, and the read
 // starts again with the index. A list queues again even without a load.
+//
+// Many scans together are each slower than the load. So a scan of all documents that falls behind the load can't end
+// first, and it waits for the index instead.
 
 const (
 	// freeRows is how many documents and snippets the lists of a view may read without a permit. A lookup by id, or a
@@ -56,6 +59,9 @@ type turn struct {
 	// takesNewView says that the call starts again in a new view, so that any index will serve it. An index can't serve
 	// a view that is older than its load.
 	takesNewView bool
+	// scansAll says that the call reads every document of the collection. firstLead is the load's lead when it began.
+	scansAll  bool
+	firstLead int64
 }
 
 // newTurn returns the turn of a call that reads the documents of some owners in a collection.
@@ -82,22 +88,47 @@ func (t *turn) charge(ctx context.Context, rows int) error {
 	return t.Acquire(ctx)
 }
 
+// beginFullScan must be called before the call reads every document of the collection.
+func (t *turn) beginFullScan() {
+	t.scansAll = true
+	_, t.firstLead = t.load()
+}
+
+// at returns the log index of the view that the filter index must serve.
+func (t *turn) at() uint64 {
+	if t.takesNewView {
+		return math.MaxUint64
+	}
+	return t.view.position.Index
+}
+
+// load returns the running load of the filter index, or nil, and how many more rows that has read than the view.
+func (t *turn) load() (load context.Context, lead int64) {
+	if t.filters == nil {
+		return nil, 0
+	}
+	load, documents := t.filters.Loading(t.coll, t.at())
+	return load, documents - t.view.listedRows.Load()
+}
+
 // yield queues again, behind the load of the filter index if there is one. The error is errIndexLoaded or ctx's.
 func (t *turn) yield(ctx context.Context) error {
-	if t.filters != nil {
-		t.YieldTo(t.filters.Loading(t.coll))
-	}
+	load, lead := t.load()
+	t.YieldTo(load)
 	if t.Yields() || !t.keepsPermit {
 		t.Release()
+	}
+	if load != nil && t.scansAll && lead-t.firstLead > manyDocuments {
+		select {
+		case <-load.Done():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	if err := t.Acquire(ctx); err != nil {
 		return err
 	}
-	at := t.view.position.Index
-	if t.takesNewView {
-		at = math.MaxUint64
-	}
-	if t.missedIndex && t.filters.Serves(t.coll, at) {
+	if t.missedIndex && t.filters.Serves(t.coll, t.at()) {
 		return errIndexLoaded
 	}
 	return nil

@@ -2,7 +2,9 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -144,7 +146,7 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 				if writes {
 					commit(t, db, func(*Batch) {})
 				}
-				load := db.filters.Loading(c.ID)
+				load, _ := db.filters.Loading(c.ID, db.Position().Index)
 				close(released)
 				<-load.Done()
 				askedAgain.Store(false)
@@ -168,5 +170,59 @@ func TestScansYieldToTheLoadOfTheFilterIndexAndEndWithIt(t *testing.T) {
 				t.Errorf("%s: took %d turns, and a whole scan takes %d", name, turns, turnsOfAScan)
 			}
 		}
+	}
+}
+
+// unfinishedLoads is a database whose loads read all documents, and then go on only once a channel is closed.
+type unfinishedLoads struct {
+	heldLoads
+	finished <-chan struct{}
+}
+
+type unfinishedView struct {
+	filterindex.View
+	finished <-chan struct{}
+}
+
+func (u unfinishedLoads) View() (filterindex.View, error) {
+	v, err := u.heldLoads.View()
+	return unfinishedView{v, u.finished}, err
+}
+
+func (v unfinishedView) SnippetNumbers(ctx context.Context, coll uint32, failed *error) iter.Seq2[uint64, []uint64] {
+	<-v.finished
+	return v.View.SnippetNumbers(ctx, coll, failed)
+}
+
+func TestAFullScanThatFallsBehindTheLoadWaitsForIt(t *testing.T) {
+	const documents = manyDocuments + 4*rowsPerTurn
+	db := openDB(t, t.TempDir(), small())
+	c := embed(t, db, "c", documents, 1, 2)
+	released, finished := make(chan struct{}), make(chan struct{})
+	defer close(finished)
+	db.filters.Close()
+	db.filters = filterindex.New(unfinishedLoads{heldLoads{filterDB{db}, released}, finished},
+		filterindex.Options{LimitBytes: 64 * mib, Log: db.log})
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	yields := 0
+	db.scansDuringLoads = watchedQueue(func() {
+		yields++
+		if yields != 1 {
+			return
+		}
+		close(released)
+		eventually(t, "the load has read all documents", func() bool {
+			_, read := db.filters.Loading(c.ID, db.Position().Index)
+			return read == documents
+		})
+		time.AfterFunc(100*time.Millisecond, cancel) // this only ends the wait, which would last for ever
+	})
+	v, err := db.View()
+	must(t, err)
+	defer v.Close()
+	_, err = v.Documents(ctx, c.ID, snippet.ListQuery{Order: "metadata.n"})
+	if !errors.Is(err, context.Canceled) || yields != 1 {
+		t.Errorf("the listing ends with %v after %d turns", err, yields)
 	}
 }

@@ -145,6 +145,7 @@ func (s session) selectByReading(
 func (s session) selectByScan(
 	ctx context.Context, t *turn, selector *snippet.Selector,
 ) (_ *search.Selection, err error) {
+	t.beginFullScan()
 	var ordinals []uint64
 	for d := range (filterView{s}).Documents(ctx, t.coll, &err) {
 		if err := t.charge(ctx, 1); err != nil {

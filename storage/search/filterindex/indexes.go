@@ -132,13 +132,18 @@ func (w *Indexes) Serves(coll uint32, at uint64) bool {
 }
 
 // Loading returns a context that ends with the load of a collection's index, or nil unless queries need that load.
-func (w *Indexes) Loading(coll uint32) context.Context {
+// documents is the number of documents that the load has read, or 0 if its index won't serve the view at (see Serves).
+func (w *Indexes) Loading(coll uint32, at uint64) (load context.Context, documents int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c := w.collections[coll]; c != nil && c.current == nil && c.load != nil {
-		return c.load.running
+	c := w.collections[coll]
+	if c == nil || c.current != nil || c.load == nil {
+		return nil, 0
 	}
-	return nil
+	if c.load.since.Load() > at {
+		return c.load.running, 0
+	}
+	return c.load.running, c.load.documents.Load()
 }
 
 func (w *Indexes) use(coll uint32, at uint64) *index {

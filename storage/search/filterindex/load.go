@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"sync/atomic"
 
 	"github.com/snipdb/snipdb/storage/snippet"
 )
@@ -55,6 +56,9 @@ type load struct {
 	err          error // why the load must give up
 	// weight is the weight of the documents read so far. Only the goroutine of the load uses it, without the lock.
 	weight int64
+	// documents counts the documents read so far, and since is index.since. They need no lock.
+	documents atomic.Int64
+	since     atomic.Uint64
 }
 
 // postponedCommit has the updates of one commit.
@@ -139,6 +143,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 	}
 	defer v.Close()
 	x := newIndex(v.Index())
+	l.since.Store(x.since)
 	var rows []ordinalRow
 	// reserve takes the lock that commits need, so it is called only after each reserveBytes of growth.
 	const reserveBytes = 1 << 20
@@ -147,6 +152,7 @@ func (w *Indexes) read(l *load) (*index, error) {
 		rows = append(rows, ordinalRow{d.Ordinal, uint32(len(rows))})
 		x.appendRow(d, 0, x.since)
 		l.weight += weight(d)
+		l.documents.Add(1)
 		if bytes := x.bytes(); bytes > reserved {
 			if err := w.reserve(l, bytes); err != nil {
 				return nil, err
