@@ -535,8 +535,8 @@ func TestTheHitsOfASyncedExportCiteTheFilesOfTheirOriginals(t *testing.T) {
 			f.Write(name+".ndjson", string(from.Request("GET", "/export", "")))
 			from = f.At(filepath.Join(f.Dir, name+".ndjson"))
 			from.Collection += "-" + name
-			from.Succeed("1 0 0 0")
-			from.Succeed("0 1 0 0")
+			from.Run("1 0 0 0", "--sync", "--prefix", name+"/")
+			from.Run("0 1 0 0", "--sync", "--prefix", name+"/")
 			wantText(t, string(from.Request("POST", "/search", `{"text":"trains"}`)), `"file":"faq.csv"`)
 		}
 	})
