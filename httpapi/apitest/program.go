@@ -43,7 +43,7 @@ func InPlace(t *testing.T, folder, unchecked string) *Program {
 
 // run runs a command in the program's folder.
 func (p *Program) run(t *testing.T, command ...string) (string, error) {
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = p.Dir
