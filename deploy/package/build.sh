@@ -19,7 +19,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-readonly nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2
+readonly nfpm=github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1
 readonly uid=10001 # of the user in the image
 readonly target=$1 version=$2 cross=${3:-}
 readonly programs=bin${cross:+/$cross}
