@@ -134,9 +134,13 @@ func TestUpgradeOfASyncedPgvectorTable_Older(t *testing.T) {
 			t.Errorf("the snippet is %+v, want a vector of the model %q", s, want)
 		}
 	}
-	f.Run("6 0 0 0", "--sync", "--wait")
+	// Today's reader gives the rows other texts, so the label of a row without an id can't follow its text.
+	f.Run("3 0 0 1", "--sync", "--wait")
+	f.WantField("mark", "rows.csv:2=2")
+	f.Run("3 3 0 0", "--sync", "--wait", "--drop-added")
 	f.Succeed("0 6 0 0")
 	wantModel("words")
+	f.Patch("rows.csv:2", `{"mark":2}`)
 
 	f.Run("3 3 0 0", "--sync", "--vector", "embedding")
 	f.Succeed("0 6 0 0")
