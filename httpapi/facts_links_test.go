@@ -372,5 +372,6 @@ func TestADryRunOfForgetSaysWhatWouldHappen(t *testing.T) {
 	if got := fmt.Sprint(out.Forgotten, out.FormerVersionIDs, out.Kept); got != "[rome lyon] [faro] [note]" {
 		t.Errorf("forgotten, erased and kept are %s", got)
 	}
+	n.want(t, 412, nil, "POST", forgetPath, `{"ids":["rome","lyon"],"must_keep":["note","faro"]}`)
 	n.wantHistory(t, strings.Fields(unchangedTrip)...)
 }

@@ -289,6 +289,43 @@ func TestADryRunNamesTheEditsThatItWouldLose(t *testing.T) {
 	n.want(t, 200, nil, "GET", docs+"plain", "")
 }
 
+func TestAnUploadLosesNoEditThatItsDryRunHasNotSeen(t *testing.T) {
+	const docs = "/v1/collections/c/docs/"
+	const target = "/v1/collections/c/files?name=t.csv&sync=true"
+	const changed = "id,text\n1,eins\n2,zwei\n3,drei\n"
+	n := startNode(t, nil)
+	n.want(t, 200, nil, "POST", target, "id,text\n1,one\n2,two\n3,three\n4,four\n")
+	correct := func(id string) { n.want(t, 200, nil, "PATCH", docs+id+"/snippets/0", `{"content":"mine"}`) }
+	condition := func() string {
+		var trial wire.FileResult
+		n.want(t, 200, &trial, "POST", target+"&dry_run=true", changed)
+		return "&edits_tag=" + trial.EditsTag
+	}
+	wantTexts := func(want ...string) {
+		t.Helper()
+		for i, text := range want {
+			var doc wire.Document
+			n.want(t, 200, &doc, "GET", fmt.Sprint(docs, i+1), "")
+			if got := doc.Snippets[0].Content; got != text {
+				t.Errorf("row %d has the text %q, want %q", i+1, got, text)
+			}
+		}
+	}
+	for _, id := range []string{"1", "2", "4"} { // the file would overwrite two of them, and delete the third
+		seen := condition()
+		correct(id)
+		n.want(t, 412, nil, "POST", target+seen, changed)
+	}
+	wantTexts("mine", "mine", "three", "mine")
+
+	agreed := target + condition()
+	for range 2 {
+		n.want(t, 200, nil, "POST", agreed, changed, "Idempotency-Key", "agreed")
+	}
+	wantTexts("eins", "zwei", "drei")
+	n.want(t, 404, nil, "GET", docs+"4", "")
+}
+
 func TestARefusedTableNamesTheParameterThatMendsIt(t *testing.T) {
 	n := startNode(t, nil)
 	for _, test := range []struct{ name, content, field string }{

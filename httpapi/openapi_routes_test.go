@@ -105,7 +105,8 @@ var operations = map[string]operation{
 	},
 	"POST /v1/collections/{collection}/files": {
 		status: []int{200, 202}, in: "", out: wire.FileResult{},
-		codes: documentCodes + "invalid_file owner_conflict source_conflict query_too_long rate_limited",
+		codes: documentCodes + "invalid_file owner_conflict source_conflict query_too_long rate_limited " +
+			"revision_mismatch",
 	},
 	"POST /v1/collections/{collection}/sync": {
 		status: []int{200}, in: wire.SyncInput{}, out: wire.SyncResult{},
@@ -123,7 +124,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/collections/{collection}/forget": {
 		status: []int{200}, in: wire.ForgetInput{}, out: wire.ForgetResult{},
-		codes: "invalid_field write_conflict quota_exceeded",
+		codes: "invalid_field write_conflict quota_exceeded revision_mismatch",
 	},
 	"DELETE /v1/cluster/shards/{shard}": {
 		status: []int{204}, codes: "not_found membership_conflict",

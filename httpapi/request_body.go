@@ -31,6 +31,7 @@ var (
 	idList    = jsonbody.Limit{Name: "ids", Max: snippet.MaxPage}
 	factLists = []jsonbody.Limit{
 		idList, ownerList, {Name: "tags", Max: facts.MaxTags}, {Name: "replaces", Max: facts.MaxReplaces},
+		{Name: "must_keep", Max: snippet.MaxPage},
 	}
 )
 

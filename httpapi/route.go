@@ -157,7 +157,7 @@ var (
 	fileParams = append([]string{
 		wire.ParamName, wire.ParamWait, wire.ParamIDField, wire.ParamTitleField, wire.ParamTextFields, wire.ParamSync,
 		wire.ParamDates, wire.ParamDecimals, wire.ParamInFolder, wire.ParamAllIDs, wire.ParamVectorField,
-		wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamReplace, wire.ParamTakesOver,
+		wire.ParamOwnerField, wire.ParamForceOwner, wire.ParamReplace, wire.ParamTakesOver, wire.ParamEditsTag,
 	}, syncParams...)
 	changesParams = []string{
 		wire.ParamCursor, wire.ParamMaxWait, wire.ParamLimit, wire.ParamOwnerType, wire.ParamOwnerID,

@@ -194,6 +194,8 @@ type ForgetInput struct {
 	Owner OwnerCondition `json:"owner,omitempty"`
 	// DryRun changes nothing. The response says what the request would delete and keep.
 	DryRun bool `json:"dry_run,omitempty"`
+	// MustKeep has ids, such as those that a dry run would keep. The request fails with 412 if it would delete one.
+	MustKeep []string `json:"must_keep,omitempty"`
 }
 
 // ForgetResult is the response of POST …/forget.

@@ -52,6 +52,7 @@ const (
 	ParamInFolder       = "in_folder"      // upload: skip the file if the import of a folder would
 	ParamAllIDs         = "all_ids"        // upload: list the ids of all stored documents
 	ParamDryRun         = "dry_run"        // upload and sync: write nothing, and list what would change
+	ParamEditsTag       = "edits_tag"      // upload: lose no edits but those that the dry run with this tag has named
 	ParamForceOwner     = "force_owner"    // upload: all documents get the request's owner, whatever the file says
 	ParamMetadata       = "metadata"       // upload: a JSON object whose fields every document gets
 	ParamExpiresAt      = "expires_at"     // upload: when the documents expire, RFC 3339

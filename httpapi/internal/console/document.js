@@ -440,20 +440,22 @@ export function documentPage(collection, id, params, tools) {
       "There is no undo.",
     ];
     const [title, yes] = forgets ? ["Forget this fact?", "Forget"] : ["Delete this document?", "Delete"];
-    await remove({ title, what, yes }, async () => (forgets ? ofForgetting(shown) : []), async () => {
-      if (forgets) await send(at(collection, "forget"), { method: "POST", key: newKey(), json: { ids: [id], owner } });
+    const json = { ids: [id], owner, must_keep: /** @type {string[] | undefined} */ (undefined) };
+    async function readEffects() {
+      if (!forgets) return [];
+      // Forget takes no revision, so the page compares it whenever it reads the effects.
+      const [{ all, kept }, now] = await Promise.all([effects.ofDeleting(collection, shown), find()]);
+      if (now.revision !== shown.revision) throw new Failure("revision_mismatch", changedNow);
+      json.must_keep = kept.length > 0 ? kept : undefined;
+      return all;
+    }
+    await remove({ title, what, yes }, readEffects, async () => {
+      if (forgets) await send(at(collection, "forget"), { method: "POST", key: newKey(), json });
       else await send(pathOf(), { method: "DELETE", revision: shown.revision, key: newKey() });
       say(forgets ? "Fact forgotten" : "Document deleted");
       edit = undefined;
       if (open) location.hash = wayBack(collection, id);
     }, forgets ? "forgotten" : "deleted");
-  }
-
-  /** Forget takes no revision, so the page compares it whenever it reads the effects. @param {Document} shown */
-  async function ofForgetting(shown) {
-    const [all, now] = await Promise.all([effects.ofDeleting(collection, shown), find()]);
-    if (now.revision !== shown.revision) throw new Failure("revision_mismatch", changedNow);
-    return all;
   }
 
   /**

@@ -72,8 +72,8 @@ export async function onFact(collection, doc) {
 }
 
 /**
- * The effects of forgetting a fact on its other versions.
- * @param {string} collection @param {Document} doc @returns {Promise<string[]>}
+ * The effects of forgetting a fact on its other versions, and the ids of the versions that become current.
+ * @param {string} collection @param {Document} doc @returns {Promise<{ all: string[], kept: string[] }>}
  */
 export async function ofDeleting(collection, doc) {
   const { id, owner } = doc;
@@ -82,16 +82,17 @@ export async function ofDeleting(collection, doc) {
   const { former_versions: deleted = 0, former_version_ids: deletedIDs = [], kept = [] } = preview;
   const [keptIDs, erasedIDs] = [kept.slice(0, mostNamed), deletedIDs.slice(0, mostNamed)];
   const ids = [...keptIDs, ...erasedIDs];
-  if (ids.length === 0) return ["No other version is deleted, and none becomes current."];
+  if (ids.length === 0) return { all: ["No other version is deleted, and none becomes current."], kept };
   const facts = await recall(collection, { ids, owner, history: true });
   const named = (/** @type {string} */ one) => {
     const fact = facts.find((other) => documentKey(other) === documentKey({ id: one, owner }));
     return `“${headline(fact?.text ?? "") || one}”`;
   };
-  return [
+  const all = [
     ...keptIDs.map((one) => `${named(one)} becomes current at once.`),
     ...(kept.length > mostNamed ? [`In all, ${kept.length} versions become current.`] : []),
     ...erasedIDs.map((one) => `Its former version ${named(one)} is deleted too.`),
     ...(deleted > mostNamed ? [`In all, ${deleted} former versions are deleted.`] : []),
   ];
+  return { all, kept };
 }

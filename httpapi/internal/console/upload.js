@@ -9,7 +9,7 @@ import { bytes, count, ownerName } from "./format.js";
 /**
  * @typedef {import("./agreement.js").Effects & {
  *   documents: number, failed: number, failures?: { number?: number, id?: string, detail: string, field?: string }[],
- *   ids: string[], notes?: string[], stale?: number, deleted?: number, dropped?: number,
+ *   ids: string[], notes?: string[], stale?: number, deleted?: number, dropped?: number, edits_tag?: string,
  * }} FileResult
  */
 /**
@@ -35,7 +35,7 @@ const maxTries = 5;
 /** The statuses of transient failures; 0 means no response. An upload has an idempotency key, so a retry is safe. */
 const transient = [0, 429, 503, 504];
 /** The statuses with which the node refuses one file. After any other failure, the next file would fare no better. */
-const fileRefused = [400, 409, 413, 415, 422];
+const fileRefused = [400, 409, 412, 413, 415, 422];
 /** The largest file that a node accepts. It closes the connection of a larger one, which hides its response. */
 const maxFileBytes = 64 << 20;
 /** Seconds to wait for the response to an upload: more than the node's own timeout. */
@@ -174,11 +174,11 @@ export class Upload {
     this.#recordUnsent(paths, sends, new Set(plans.flatMap(({ unknown }) => unknown)));
     /** @type {Send[]} */
     const asked = [];
-    /** @param {Send} send */
-    const store = async (send) => {
+    /** @param {Send} send @returns {Promise<void>} */
+    const store = async (send, tries = 1) => {
       let trial = trials.get(send.path);
       // While a question was open, others may have written. And a file's effects may depend on the files before it.
-      if (!this.#agreement.isEmpty || send.takes_over || isQuestion(trial)) {
+      if (!this.#agreement.isEmpty || send.takes_over || isQuestion(trial) || tries > 1) {
         trial = await this.#upload(send, true);
         if (!(await this.#agreesTo(new Map([[send.path, trial]]), [], []))) this.stop();
         this.#stop.signal.throwIfAborted();
@@ -186,7 +186,9 @@ export class Upload {
       // What a refused file would replace is unknown, so it isn't sent. But a file with a question must still mark the
       // labelled rows that it has lost, for the files after it.
       const isRefused = trial instanceof Failure && !(isQuestion(trial) && send.takes_over);
-      const result = trial && isRefused ? trial : await this.#upload(send, false);
+      const editsTag = trial instanceof Failure ? "none" : trial?.edits_tag;
+      const result = trial && isRefused ? trial : await this.#upload(send, false, editsTag);
+      if (result instanceof Failure && result.field === "edits_tag" && tries < maxTries) return store(send, tries + 1);
       if (last.get(send.path) !== send) return;
       if (isQuestion(result) && !asked.includes(send)) asked.push(send);
       else if (result instanceof Failure) this.#recordRefusal(send.path, result);
@@ -324,10 +326,10 @@ export class Upload {
 
   /**
    * Returns the result of a file's upload, or why the file is refused.
-   * @param {Send} send @param {boolean} isDryRun
+   * @param {Send} send @param {boolean} isDryRun @param {string} [editsTag] that of the last dry run
    * @returns {Promise<FileResult | Failure>}
    */
-  async #upload({ path, takes_over }, isDryRun) {
+  async #upload({ path, takes_over }, isDryRun, editsTag) {
     const { collection, files, sources, sync } = this.#choice;
     const body = /** @type {File} */ (files.get(path));
     if (body.size > maxFileBytes)
@@ -335,7 +337,7 @@ export class Upload {
     const folder = folderOf(path);
     const common = { name: path, source: sources.get(folder), in_folder: folder && "true", sync: sync ? "true" : "" };
     const own = { ...this.#parameters.get(path), takes_over, all_ids: "true", dry_run: isDryRun ? "true" : "" };
-    const target = at(collection, "files") + query({ ...common, ...own });
+    const target = at(collection, "files") + query({ ...common, ...own, edits_tag: editsTag });
     const options = { method: "POST", type: "application/octet-stream", body, key: newKey(), seconds };
     for (let tries = 1; ; tries++) {
       try {

@@ -2,12 +2,21 @@ package write
 
 import (
 	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/snipdb/snipdb/httpapi/files"
 	"github.com/snipdb/snipdb/httpapi/files/store"
+	"github.com/snipdb/snipdb/httpapi/internal/apierr"
+	"github.com/snipdb/snipdb/httpapi/wire"
 	"github.com/snipdb/snipdb/storage/snippet"
 )
+
+// noEdits is the tag of a dry run that loses no edits.
+const noEdits = "none"
 
 // effect is what a dry run would do to one document.
 type effect struct{ isStored, isPut, losesEdits bool }
@@ -34,6 +43,7 @@ func (u *upload) pretend(ctx context.Context, step store.Step) (store.Outcome, e
 // listEffects adds the effects of a dry run to u.result.
 func (u *upload) listEffects() {
 	r := &u.result
+	r.EditsTag = u.editsTag()
 	for _, key := range slices.Sorted(maps.Keys(u.effects)) {
 		e, id := u.effects[key], snippet.Key(key).ID()
 		switch {
@@ -48,4 +58,52 @@ func (u *upload) listEffects() {
 			r.WouldLoseEdits = append(r.WouldLoseEdits, id)
 		}
 	}
+}
+
+// editsTag returns a hash of the keys of the documents whose edits u.effects loses.
+func (u *upload) editsTag() string {
+	var lost []string
+	for key, e := range u.effects {
+		if e.losesEdits {
+			lost = append(lost, key)
+		}
+	}
+	if len(lost) == 0 {
+		return noEdits
+	}
+	slices.Sort(lost)
+	return fmt.Sprintf("%.12x", sha256.Sum256(fmt.Appendf(nil, "%+q", lost)))
+}
+
+// checkEditsTag repeats the client's dry run, and fails if the file would now lose other edits. It accepts a file that
+// loses none, because that may be the retry of an upload that was applied.
+func (u *upload) checkEditsTag(ctx context.Context, file store.File) error {
+	file.Stored = func(*files.Document, bool) {}
+	file.Failed = func(*files.Document, error) {}
+	u.file.DryRun = true
+	_, err := u.source.Store(ctx, &file)
+	u.file.DryRun = false
+	if _, isRefused := errors.AsType[*store.FileError](err); isRefused {
+		clear(u.effects)
+		return nil // the upload reports the refusal, after it has marked the rows that have left the file
+	}
+	if tag := u.editsTag(); err == nil && tag != noEdits && tag != u.file.EditsTag {
+		return errOtherEdits()
+	}
+	return err
+}
+
+// checkStep fails if a step would lose an edit that has come after checkEditsTag. A still later edit fails the step's
+// own conditions.
+func (u *upload) checkStep(ctx context.Context, step store.Step) error {
+	lost, err := u.source.LostEdits(ctx, step)
+	if slices.ContainsFunc(lost, func(key string) bool { return !u.effects[key].losesEdits }) {
+		return errOtherEdits()
+	}
+	return err
+}
+
+func errOtherEdits() error {
+	return apierr.New(wire.CodeRevisionMismatch, wire.ParamEditsTag,
+		"the file would lose other edits than its dry run has named; repeat the dry run")
 }

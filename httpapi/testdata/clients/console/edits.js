@@ -551,6 +551,18 @@ async function changedEffects({ page, api, go, button, answer, prefix }) {
   await answer("Its former version “Ana lives in Porto.” is deleted too.", "Cancel");
   assert.deepEqual(await stored(), ["home", "trip"]);
 
+  // The same change arrives after the page has read the effects for the last time.
+  await api("PATCH", `${path}/docs/home`, { expires_at: null });
+  await page.route("**/forget", async (route) => {
+    if (!route.request().postDataJSON().dry_run) await expire();
+    await route.continue();
+  });
+  await button("Forget").click();
+  await answer("“Ana lives in Porto.” becomes current at once.", "Forget");
+  await see(page, "Somebody changed the document just now");
+  await page.unroute("**/forget");
+  assert.deepEqual(await stored(), ["home", "trip"]);
+
   await button("Forget").click();
   await confirmAfter("is deleted too.", () => api("PATCH", `${path}/docs/home`, { expires_at: null }), "Forget");
   await answer("“Ana lives in Porto.” becomes current at once.", "Forget");

@@ -389,6 +389,26 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
 }
 
 {
+  // An edit between the last dry run and the upload isn't overwritten without a question.
+  collection = "raced";
+  await store("docs", { "a.md": "One." });
+  await choose("docs", { "a.md": "Two." });
+  let isCorrected = false;
+  await page.route("**/files?*", async (route) => {
+    if (!isCorrected && !route.request().url().includes("dry_run")) isCorrected = Boolean(await correct("docs/a.md"));
+    await route.continue();
+  });
+  await start();
+  await agree("Replaces 1 document");
+  await question.getByText("Your own edits are lost in 1 document").waitFor();
+  assert.equal(await textOf("docs/a.md"), "My own words.");
+  await agree("This goes beyond what you have agreed to");
+  assert.match(await finish(), /1 document was stored/);
+  assert.equal(await textOf("docs/a.md"), "Two.");
+  await page.unroute("**/files?*");
+}
+
+{
   // A file can be taken off the list. After Stop, the result counts the file that was on its way.
   collection = "stopped";
   await choose("docs", { "a.md": "One.", "b.md": "Two.", "c.md": "Three.", "d.md": "Four." });

@@ -31,6 +31,7 @@ var leftOutOfAll = map[string]string{
 	"putDocument?owner_type": "the owner is in the body",
 	"putDocument?owner_id":   "the owner is in the body",
 	"importFile?dry_run":     "it is for the console, which asks its user",
+	"importFile?edits_tag":   "as importFile?dry_run",
 	"syncFolder?dry_run":     "as importFile?dry_run",
 }
 
