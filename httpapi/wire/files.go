@@ -37,8 +37,8 @@ type FileResult struct {
 	WouldAdd []string `json:"would_add,omitempty"`
 	// WouldLoseEdits has the replaced and deleted ones that would lose something which no import has written.
 	WouldLoseEdits []string `json:"would_lose_edits,omitempty"`
-	// EditsTag stands for those documents, also if there are none. With it as its parameter edits_tag, an upload fails
-	// with 412 if it would now lose the edits of other documents.
+	// EditsTag stands for would_lose_edits, and is "none" if that is empty. With it as its parameter edits_tag, an
+	// upload fails with 412 if it would now lose the edits of other documents.
 	EditsTag string `json:"edits_tag,omitempty"`
 	// Notes say what was left out of the file or converted.
 	Notes []string `json:"notes,omitempty"`

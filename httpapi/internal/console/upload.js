@@ -186,13 +186,13 @@ export class Upload {
       // What a refused file would replace is unknown, so it isn't sent. But a file with a question must still mark the
       // labelled rows that it has lost, for the files after it.
       const isRefused = trial instanceof Failure && !(isQuestion(trial) && send.takes_over);
-      const editsTag = trial instanceof Failure ? "none" : trial?.edits_tag;
-      const result = trial && isRefused ? trial : await this.#upload(send, false, editsTag);
+      const seen = trial instanceof Failure ? undefined : trial;
+      const result = trial && isRefused ? trial : await this.#upload(send, false, seen?.edits_tag ?? "none");
       if (result instanceof Failure && result.field === "edits_tag" && tries < maxTries) return store(send, tries + 1);
       if (last.get(send.path) !== send) return;
       if (isQuestion(result) && !asked.includes(send)) asked.push(send);
       else if (result instanceof Failure) this.#recordRefusal(send.path, result);
-      else this.#record(send.path, result, trial instanceof Failure ? undefined : trial);
+      else this.#record(send.path, result, seen);
     };
     await this.#each("Importing", sends, store);
     await this.#each("Importing", [...asked], store); // a later file may have settled the question

@@ -84,7 +84,6 @@ func (u *upload) checkEditsTag(ctx context.Context, file store.File) error {
 	_, err := u.source.Store(ctx, &file)
 	u.file.DryRun = false
 	if _, isRefused := errors.AsType[*store.FileError](err); isRefused {
-		clear(u.effects)
 		return nil // the upload reports the refusal, after it has marked the rows that have left the file
 	}
 	if tag := u.editsTag(); err == nil && tag != noEdits && tag != u.file.EditsTag {
@@ -95,10 +94,15 @@ func (u *upload) checkEditsTag(ctx context.Context, file store.File) error {
 
 // checkStep fails if a step would lose an edit that has come after checkEditsTag. A still later edit fails the step's
 // own conditions.
+//
+// No dry run meets a quota, so none sees the documents of missing files that a step deletes for room. Their condition
+// is the revision in the store.Handover.
 func (u *upload) checkStep(ctx context.Context, step store.Step) error {
 	lost, err := u.source.LostEdits(ctx, step)
-	if slices.ContainsFunc(lost, func(key string) bool { return !u.effects[key].losesEdits }) {
-		return errOtherEdits()
+	for _, key := range lost {
+		if e, isSeen := u.effects[key]; isSeen && !e.losesEdits {
+			return errOtherEdits()
+		}
 	}
 	return err
 }
