@@ -137,16 +137,16 @@ func TestUpgradeOfASyncedPgvectorTable_Older(t *testing.T) {
 	// Today's reader gives the rows other texts, so the label of a row without an id can't follow its text.
 	f.Run("3 0 0 1", "--sync", "--wait")
 	f.WantField("mark", "rows.csv:2=2")
-	f.Run("3 3 0 0", "--sync", "--wait", "--drop-added")
+	f.Run("3 3 1 0", "--sync", "--wait", "--drop-added")
 	f.Succeed("0 6 0 0")
 	wantModel("words")
-	f.Patch("rows.csv:2", `{"mark":2}`)
+	f.Patch("rows.csv:1", `{"mark":2}`)
 
 	f.Run("3 3 0 0", "--sync", "--vector", "embedding")
 	f.Succeed("0 6 0 0")
 	wantModel("")
 	f.WantField("tag", "tea=1")
-	f.WantField("mark", "rows.csv:2=2")
+	f.WantField("mark", "rows.csv:1=2")
 }
 
 // fifthRelease is older than the last release. Its clients and its data must keep working, but its nodes don't have to
