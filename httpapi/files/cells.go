@@ -168,8 +168,12 @@ func (o *Options) isRaw(name string) bool {
 func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator rune) error {
 	// choose picks one of two formats: the one that the user has chosen, or else the only one seen in the column, or
 	// else the only one seen in the table. value is an ambiguous value of the column; without one, either will do.
-	choose := func(chosen, first, second string, own, all [2]bool, value, advice string) (string, error) {
+	choose := func(flag, chosen, first, second string, own, all [2]bool, value, readings string) (string, error) {
+		isContradicted := own[0] != own[1] && (chosen == first && own[1] || chosen == second && own[0])
 		switch {
+		case isContradicted && value != "": // the choice may be meant for another column
+			return "", fmt.Errorf("%s may be misread, because other values of its column rule out the format %s; "+
+				"say %stext to keep all as they are", value, chosen, flag)
 		case chosen != "":
 			return chosen, nil
 		case own[0] != own[1]:
@@ -183,7 +187,8 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 		case all[0] && !all[1], value == "":
 			return first, nil
 		}
-		return "", fmt.Errorf("%s may be %s", value, advice)
+		return "", fmt.Errorf("%s may be %s; say %s%s or %[3]s%[5]s (or %[3]stext to keep all as they are)",
+			value, readings, flag, first, second)
 	}
 	number := own.ambiguousNumber
 	comma := all.comma
@@ -196,14 +201,12 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 	}
 	var err error
 	if c.decimals == "" {
-		c.decimals, err = choose(o.Decimals, Point, Comma, [2]bool{own.point, own.comma}, [2]bool{all.point, comma},
-			number, "a thousand and more, or a fraction; "+
-				"say --decimals point or --decimals comma (or --decimals text to keep all as they are)")
+		c.decimals, err = choose("--decimals ", o.Decimals, Point, Comma,
+			[2]bool{own.point, own.comma}, [2]bool{all.point, comma}, number, "a thousand and more, or a fraction")
 	}
 	if err == nil {
-		c.dates, err = choose(o.Dates, DayFirst, MonthFirst, [2]bool{own.day, own.month}, [2]bool{all.day, all.month},
-			own.ambiguousDate, "of two months; "+
-				"say --dates day-first or --dates month-first (or --dates text to keep all as they are)")
+		c.dates, err = choose("--dates ", o.Dates, DayFirst, MonthFirst, [2]bool{own.day, own.month},
+			[2]bool{all.day, all.month}, own.ambiguousDate, "written day first or month first")
 	}
 	return err
 }

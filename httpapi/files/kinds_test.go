@@ -309,12 +309,15 @@ func TestUnclearValues(t *testing.T) {
 	}{
 		{dates, Options{},
 			`error: reading stopped: row 1 below the column names, column created: ` +
-				`"01/02/2024" may be of two months; ` +
+				`"01/02/2024" may be written day first or month first; ` +
 				`say --dates day-first or --dates month-first (or --dates text to keep all as they are)`},
 		{dates, Options{Dates: DayFirst}, `"2024-02-01"`},
 		{dates, Options{Dates: MonthFirst}, `"2024-01-02"`},
 		{dates, Options{Dates: AsText}, `"01/02/2024"`},
 		{strings.Replace(dates, "03/04", "13/04", 1), Options{}, `"2024-02-01"`},
+		{strings.Replace(dates, "03/04", "03/13", 1), Options{Dates: DayFirst}, `"01/02/2024" may be misread`},
+		{strings.Replace(dates, "03/04", "13/04", 1), Options{Dates: MonthFirst}, `"01/02/2024" may be misread`},
+		{strings.Replace(numbers, "5.678", "5.6", 1), Options{Decimals: Comma}, `"1.234" may be misread`},
 		{numbers, Options{},
 			`"1.234" may be a thousand and more, or a fraction; say --decimals point or --decimals comma`},
 		{numbers, Options{Decimals: Comma}, `{"n":1234}`},
