@@ -77,7 +77,7 @@ export class Agreement {
       !this.isEmpty && "This goes beyond what you have agreed to. ",
       gone.length > 0 && deletions.some(({ force }) => force)
         ? "Check that the folder is complete, and that the missing files aren't only left out."
-        : "Check that these are new versions of the same files. A browser knows only their names.",
+        : "Check that these are new versions of the same files. If not, cancel, and name another source.",
       h("ul.files.bad", { tabindex: 0 }, gone.map(goneRow), rows),
     ];
     if (!(await confirm("Change these stored documents?", question, "Replace and delete"))) return false;

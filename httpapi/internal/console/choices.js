@@ -23,11 +23,8 @@ const previewBytes = 200;
 /** The bytes of these files aren't their text. */
 const packed = /\.(zip|tar|t?gz|bz2|xz|zst)$/i;
 
-/** A table's preview has up to so many values, from so many of its first bytes. */
-const previewValues = 3;
-const tableBytes = 1 << 20;
-const ambiguousDate = /\b0?([1-9]|1[0-2])[/-](?!0?\1[/-])0?([1-9]|1[0-2])[/-](\d{4})\b/g;
-const ambiguousNumber = /(?<=^|[";\t|])(-?[1-9]\d{0,2})([.,])(\d{3})(?=$|[";\t|])/gm;
+const ambiguousDate = /"(\d\d?)[/-](\d\d?)[/-](\d{4})[^"]*" may be/;
+const ambiguousNumber = /"([-+]?\d+)([.,])(\d{3})" may be/;
 const longDate = new Intl.DateTimeFormat("en-GB", { dateStyle: "long" });
 
 /** @param {string} encoding @param {Uint8Array} content */
@@ -38,22 +35,21 @@ function previewText(encoding, content) {
 }
 
 /**
- * Returns the preview of a table's values. The example stands in for those of a packed file, such as a workbook.
- * @param {RegExp} ambiguous @param {string} example @param {(format: string, parts: string[]) => string} read
- * @returns {(format: string, content: Uint8Array) => string}
+ * Returns the preview of the value that the node's refusal names. Only the node knows which cells it converts.
+ * @param {RegExp} ambiguous @param {(format: string, parts: string[]) => string} read
+ * @returns {(format: string, content: Uint8Array, problem: string) => string}
  */
-const previewOf = (ambiguous, example, read) => (format, content) => {
-  const own = [...new TextDecoder().decode(content.subarray(0, tableBytes)).matchAll(ambiguous).take(previewValues)];
-  const lines = (own.length > 0 ? own : [...example.matchAll(ambiguous)]).map(([value, ...parts]) =>
-    format === "text" ? `${value} stays text` : `${value} is ${read(format, parts)}`,
-  );
-  return (own.length > 0 ? "" : "For example, ") + lines.join("\n");
+const previewOf = (ambiguous, read) => (format, _, problem) => {
+  const [quoted, ...parts] = problem.match(ambiguous) ?? [];
+  if (!quoted) return "";
+  const value = quoted.split('"')[1];
+  return format === "text" ? `${value} stays text` : `${value} is ${read(format, parts)}`;
 };
 
 /**
  * The parameters that a refusal may name as its field. The first option is the default. Without any, the user types.
  * @type {Record<string, {
- *   label: string, options?: string[][], preview?: (value: string, content: Uint8Array) => string,
+ *   label: string, options?: string[][], preview?: (value: string, content: Uint8Array, problem: string) => string,
  * }>}
  */
 export const parameters = {
@@ -65,7 +61,7 @@ export const parameters = {
   dates: {
     label: "Dates",
     options: [["text", "Keep them as text"], ["day-first", "Day first"], ["month-first", "Month first"]],
-    preview: previewOf(ambiguousDate, "03/05/2024", (format, [first, second, year]) => {
+    preview: previewOf(ambiguousDate, (format, [first, second, year]) => {
       const [day, month] = format === "day-first" ? [first, second] : [second, first];
       return longDate.format(new Date(Number(year), Number(month) - 1, Number(day)));
     }),
@@ -73,7 +69,7 @@ export const parameters = {
   decimals: {
     label: "Numbers",
     options: [["text", "Keep them as text"], ["point", "With a decimal point"], ["comma", "With a decimal comma"]],
-    preview: previewOf(ambiguousNumber, "1,250", (format, [whole, mark, rest]) =>
+    preview: previewOf(ambiguousNumber, (format, [whole, mark, rest]) =>
       String(Number((format === "point") === (mark === ".") ? `${whole}.${rest}` : whole + rest)),
     ),
   },
@@ -84,14 +80,12 @@ export const parameters = {
 /** @param {string} path @param {File} file @param {string} field one of `parameters` @param {() => void} redraw */
 export function newChoice(path, file, field, redraw) {
   const { label, options, preview } = parameters[field];
-  /** The preview of each option. @type {Map<string, string>} */
-  const previews = new Map();
-  async function readPreviews() {
-    const content = packed.test(path) ? new Uint8Array() : new Uint8Array(await file.arrayBuffer());
-    for (const [value] of options ?? []) previews.set(value, preview?.(value, content) ?? "");
+  let content = new Uint8Array();
+  async function readContent() {
+    content = new Uint8Array(await file.arrayBuffer());
     redraw();
   }
-  readPreviews().catch(() => {}); // a file that is gone has no preview
+  if (field === "encoding" && !packed.test(path)) readContent().catch(() => {}); // a file that is gone has no preview
 
   /** @param {import("./draw.js").Input} event */
   function change(event) {
@@ -105,6 +99,7 @@ export function newChoice(path, file, field, redraw) {
     view(problem) {
       const props = { "aria-label": `${label} of ${path}`, value: choice.value };
       const offered = options?.concat([["", "Leave it out"]]).map(([value, name]) => h("option", { value }, name));
+      const shown = choice.value && preview?.(choice.value, content, problem);
       return h(
         "li",
         { key: path },
@@ -113,7 +108,7 @@ export function newChoice(path, file, field, redraw) {
         offered
           ? h("select", { ...props, onchange: change }, offered)
           : h("input", { ...props, placeholder: label, spellcheck: "false", oninput: change }),
-        previews.get(choice.value) && h("p.text", { dir: "auto" }, previews.get(choice.value)),
+        shown && h("p.text", { dir: "auto" }, shown),
       );
     },
   };

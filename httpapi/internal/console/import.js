@@ -345,11 +345,13 @@ export function importing(collection, files, tools) {
   function decisions({ conflicts, questions, undecided } = upload) {
     // Not even on request does a file replace another owner's document.
     const replaceable = pathsOf(conflicts.filter(({ code }) => code === "source_conflict"));
+    const canKeep = questions.some(({ path }) => !upload.isKeptApart(path));
     return [
       undecided.length > 0 && [
         h("h3", null, `Choose how to read ${counted(undecided.length, "file")}`),
         h("ul.files.bad.encodings", null, undecided.map((refusal) => choiceFor(refusal).view(refusal.text))),
-        h("div.actions", null, button("button.main", "Import as previewed", importAsChosen)),
+        undecided.some((refusal) => choiceFor(refusal).value) &&
+          h("div.actions", null, button("button.main", "Import as previewed", importAsChosen)),
       ],
       conflicts.length > 0 && [
         problems(`${counted(conflicts.length, "file")} would replace other texts`, conflicts),
@@ -369,14 +371,20 @@ export function importing(collection, files, tools) {
       ],
       questions.length > 0 && [
         problems(`${counted(questions.length, "file")} may need labels of other documents`, questions),
-        h("p.hint", null, `"Keep old and new" stores a file beside the old documents, if need be with a prefix.`),
+        h(
+          "p.hint",
+          null,
+          canKeep
+            ? `"Keep old and new" stores the whole file beside the old documents, if need be with a prefix.`
+            : "To keep the old and the new documents, close this window, and import with another source.",
+        ),
         h(
           "div.actions",
           null,
           button("button.danger", "Import without those labels", () =>
             run(pathsOf(questions), () => ({ drop_added: "true" })),
           ),
-          button("button.main", "Keep old and new", keepLabelled),
+          canKeep && button("button.main", "Keep old and new", keepLabelled),
         ),
       ],
     ];
@@ -414,7 +422,7 @@ export function importing(collection, files, tools) {
     ];
   }
 
-  const outcome = () => (broke || isWaiting() ? "Import incomplete" : "Import finished");
+  const outcome = () => (broke || isWaiting() || upload.hasFailures ? "Import incomplete" : "Import finished");
 
   const view = () =>
     dialog(

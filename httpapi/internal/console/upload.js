@@ -114,6 +114,10 @@ export class Upload {
     this.#redraw = redraw;
   }
 
+  get hasFailures() {
+    return this.#failed.size > 0;
+  }
+
   /** Ends the run. A file that is on its way is awaited, because the node stores it anyway. */
   stop() {
     this.#stop.abort(new Failure("stopped", "You stopped it."));
@@ -139,6 +143,9 @@ export class Upload {
 
   /** @param {string} path */
   #prefixOf = (path) => this.#parameters.get(path)?.id_prefix ?? "";
+
+  /** Whether a file deletes nothing and has its prefix, so that neither can end a refusal. @param {string} path */
+  isKeptApart = (path) => !this.#choice.sync && this.#prefixOf(path) !== "";
 
   /**
    * Stores files, each with its further parameters. It returns false, and has changed nothing, if the user cancels.

@@ -289,6 +289,15 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
   const labels = await Promise.all(all.map(async (id) => `${await textOf(id)} ${(await metadataOf(id)).approved}`));
   const others = ["Another.", "Is there wifi?", "It stays."].map((text) => `${text} undefined`);
   assert.deepEqual(labels.sort(), [...others, "The contract. true", "Where do I park? true"]);
+
+  // The prefix is taken the second time, so the window names another way.
+  await label("docs/docs/faq.csv:1");
+  await choose("docs", { "faq.csv": faq("Is there coffee?") });
+  await start();
+  await see(page, "import with another source");
+  assert.equal(await button("Keep old and new").count(), 0);
+  await finish();
+  assert.match(await store("docs", { "faq.csv": faq("Is there coffee?") }, { source: "second" }), /Keep both/);
 }
 
 {
@@ -296,7 +305,7 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
   collection = "formats";
   await send("orders.csv", 'id,text,price,due\na,Rope,"1,250",03/05/2024\nb,Hook,"2,500",04/06/2024\n');
   await page.getByLabel("Numbers of orders.csv").selectOption("comma");
-  await see(page, "2,500 is 2.5");
+  await see(page, "1,250 is 1.25");
   await page.getByLabel("Numbers of orders.csv").selectOption("point");
   await see(page, "1,250 is 1250");
   assert.doesNotMatch(await page.getByRole("dialog").innerText(), /snipctl|decimals=/);
@@ -310,6 +319,18 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
   await finish();
   const { price, due } = await metadataOf("a");
   assert.deepEqual([price, due], [1250, "2024-05-03"]);
+
+  // The preview shows a value that the choice converts, and the choice misreads no column with the other order.
+  await send("mixed.csv", "id,text,eu,us\nm,Due 01/02/2023,04/06/2024,12/25/2024\nn,Tax,07/08/2024,03/05/2024\n");
+  await page.getByLabel("Dates of mixed.csv").selectOption("day-first");
+  await see(page, "04/06/2024 is 4 June 2024");
+  assert.doesNotMatch(await page.getByRole("dialog").innerText(), /2023/);
+  await button("Import as previewed").click();
+  await see(page, "may be misread");
+  await page.getByLabel("Dates of mixed.csv").selectOption("text");
+  await decide("Import as previewed");
+  await finish();
+  assert.equal((await metadataOf("n")).us, "03/05/2024");
 
   await send("parts.jsonl", '{"id":"c","size":12}');
   await page.getByLabel("Text fields of parts.jsonl").fill("size");

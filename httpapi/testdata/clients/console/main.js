@@ -588,7 +588,7 @@ await dropFolder(page, resolve("project"));
 await page.getByLabel("Into the collection").fill("tickets");
 await check(page, "the import of a folder");
 await page.getByRole("button", { name: /^Import \d files/ }).click();
-await see(page, "Import finished");
+await see(page, "Import incomplete");
 const report = await page.getByRole("dialog").innerText();
 assert.match(report, /1,004 documents were stored in tickets/);
 assert.match(report, /7 files left out/);
