@@ -71,6 +71,9 @@ def traffic(run: Run) -> None:
     by_vector = {"text": None, "approximate": True}
     for name, more in (("filtered", {"vector_base64": None, "filter": rare}), ("vector", by_vector)):
         queries = [data.query(data.random_small_owner(), owners=None, **more) for _ in range(TRAFFIC_SEARCHES)]
+        node = run.start("n1").ready()
+        node.search(queries[0])  # the first approximate search trains the index, which no restart repeats
+        run.stop(node.settle())
         with Row(run, f"start, and {len(queries):,} {name} searches") as row:
             node = run.start("n1").ready()
             row.notes.append(_search_at_once(node, queries))
