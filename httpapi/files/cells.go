@@ -196,7 +196,7 @@ func (o *Options) chooseFormat(c *columnFormat, own, all *evidence, separator ru
 		comma = false // "1,2" in another column may be a list
 	}
 	hasPoint := strings.Contains(number[strings.LastIndex(number, ":")+1:], ".") // in the value, after its position
-	if separator != ';' && !comma && hasPoint {
+	if separator != ';' && !comma && hasPoint && o.Decimals == "" {
 		number = "" // in comma- or tab-separated files, 1.234 has a decimal point
 	}
 	var err error

@@ -318,6 +318,7 @@ func TestUnclearValues(t *testing.T) {
 		{strings.Replace(dates, "03/04", "03/13", 1), Options{Dates: DayFirst}, `"01/02/2024" may be misread`},
 		{strings.Replace(dates, "03/04", "13/04", 1), Options{Dates: MonthFirst}, `"01/02/2024" may be misread`},
 		{strings.Replace(numbers, "5.678", "5.6", 1), Options{Decimals: Comma}, `"1.234" may be misread`},
+		{"text,n\nx,1.234\ny,5.6\n", Options{Decimals: Comma}, `"1.234" may be misread`},
 		{numbers, Options{},
 			`"1.234" may be a thousand and more, or a fraction; say --decimals point or --decimals comma`},
 		{numbers, Options{Decimals: Comma}, `{"n":1234}`},

@@ -23,8 +23,8 @@ const previewBytes = 200;
 /** The bytes of these files aren't their text. */
 const packed = /\.(zip|tar|t?gz|bz2|xz|zst)$/i;
 
-const ambiguousDate = /"(\d\d?)[/-](\d\d?)[/-](\d{4})[^"]*" may be/;
-const ambiguousNumber = /"([-+]?\d+)([.,])(\d{3})" may be/;
+const ambiguousDate = /"(\d\d?)[/-](\d\d?)[/-](\d{4})(?: \d\d?:\d\d(?::\d\d)?)?" may be/;
+const ambiguousNumber = /"(-?[1-9]\d{0,2})([.,])(\d{3})" may be/;
 const longDate = new Intl.DateTimeFormat("en-GB", { dateStyle: "long" });
 
 /** @param {string} encoding @param {Uint8Array} content */
@@ -77,9 +77,14 @@ export const parameters = {
   id_field: { label: "Id field" },
 };
 
-/** @param {string} path @param {File} file @param {string} field one of `parameters` @param {() => void} redraw */
-export function newChoice(path, file, field, redraw) {
-  const { label, options, preview } = parameters[field];
+/**
+ * @param {import("./upload.js").Remark} refusal whose field is one of `parameters`
+ * @param {File} file @param {() => void} redraw
+ */
+export function newChoice({ path, field = "", text: problem }, file, redraw) {
+  const { label, options: all, preview } = parameters[field];
+  // If a column contradicts the format that the user has chosen for another, no format fits both.
+  const options = problem.includes('" may be misread') ? all?.slice(0, 1) : all;
   let content = new Uint8Array();
   async function readContent() {
     content = new Uint8Array(await file.arrayBuffer());
@@ -95,8 +100,7 @@ export function newChoice(path, file, field, redraw) {
   const choice = {
     /** It is "" if the file is to be left out. */
     value: options?.[0][0] ?? "",
-    /** @param {string} problem */
-    view(problem) {
+    view() {
       const props = { "aria-label": `${label} of ${path}`, value: choice.value };
       const offered = options?.concat([["", "Leave it out"]]).map(([value, name]) => h("option", { value }, name));
       const shown = choice.value && preview?.(choice.value, content, problem);

@@ -160,9 +160,10 @@ export function importing(collection, files, tools) {
   }
 
   /** @param {Remark} refusal */
-  function choiceFor({ path, field = "" }) {
-    const key = `${field} ${path}`;
-    const choice = choices.get(key) ?? newChoice(path, /** @type {File} */ (found.get(path)), field, tools.redraw);
+  function choiceFor(refusal) {
+    const { path, field, text } = refusal;
+    const key = JSON.stringify([path, field, text]);
+    const choice = choices.get(key) ?? newChoice(refusal, /** @type {File} */ (found.get(path)), tools.redraw);
     choices.set(key, choice);
     return choice;
   }
@@ -349,7 +350,7 @@ export function importing(collection, files, tools) {
     return [
       undecided.length > 0 && [
         h("h3", null, `Choose how to read ${counted(undecided.length, "file")}`),
-        h("ul.files.bad.encodings", null, undecided.map((refusal) => choiceFor(refusal).view(refusal.text))),
+        h("ul.files.bad.encodings", null, undecided.map((refusal) => choiceFor(refusal).view())),
         undecided.some((refusal) => choiceFor(refusal).value) &&
           h("div.actions", null, button("button.main", "Import as previewed", importAsChosen)),
       ],

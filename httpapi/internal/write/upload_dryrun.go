@@ -84,6 +84,7 @@ func (u *upload) checkEditsTag(ctx context.Context, file store.File) error {
 	_, err := u.source.Store(ctx, &file)
 	u.file.DryRun = false
 	if _, isRefused := errors.AsType[*store.FileError](err); isRefused {
+		u.effects = nil
 		return nil // the upload reports the refusal, after it has marked the rows that have left the file
 	}
 	if tag := u.editsTag(); err == nil && tag != noEdits && tag != u.file.EditsTag {
@@ -100,7 +101,7 @@ func (u *upload) checkEditsTag(ctx context.Context, file store.File) error {
 func (u *upload) checkStep(ctx context.Context, step store.Step) error {
 	lost, err := u.source.LostEdits(ctx, step)
 	for _, key := range lost {
-		if e, isSeen := u.effects[key]; isSeen && !e.losesEdits {
+		if e, isSeen := u.effects[key]; isSeen && !e.losesEdits || u.effects == nil {
 			return errOtherEdits()
 		}
 	}

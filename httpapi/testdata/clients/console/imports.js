@@ -327,7 +327,8 @@ const rows = (...numbers) => `id,text\n${numbers.map((n) => `r${n},This is row $
   assert.doesNotMatch(await page.getByRole("dialog").innerText(), /2023/);
   await button("Import as previewed").click();
   await see(page, "may be misread");
-  await page.getByLabel("Dates of mixed.csv").selectOption("text");
+  const offered = await page.getByLabel("Dates of mixed.csv").locator("option").allTextContents();
+  assert.deepEqual(offered, ["Keep them as text", "Leave it out"]);
   await decide("Import as previewed");
   await finish();
   assert.equal((await metadataOf("n")).us, "03/05/2024");
